@@ -10,11 +10,13 @@ capstan_unit(capstan_test_disk all FILES support/fault_fs.cc support/temp_dir.cc
 capstan_library(capstan_test_fakes capstan_net)
 capstan_unit(capstan_test_fakes all COLD FILES support/fake_*.cc)
 
-capstan_library(capstan_test_support capstan_test_disk PRIVATE OpenSSL::Crypto)
+capstan_library(capstan_checkout)
+capstan_unit(capstan_checkout all FILES support/checkout/*.cc)
+target_compile_definitions(capstan_checkout PRIVATE CAPSTAN_SOURCE_DIR="${CMAKE_SOURCE_DIR}")
+
+capstan_library(capstan_test_support capstan_test_disk capstan_checkout PRIVATE OpenSSL::Crypto)
 capstan_unit(capstan_test_support all COLD FILES support/doctest_main.cc support/*.cc
-  EXCEPT support/fake_*.cc support/fault_fs.cc support/temp_dir.cc)
-set(source_dir CAPSTAN_SOURCE_DIR="${CMAKE_SOURCE_DIR}")
-target_compile_definitions(capstan_test_support PRIVATE ${source_dir})
+  EXCEPT support/fake_*.cc support/fault_fs.cc support/temp_dir.cc support/checkout/*.cc)
 
 # sim_planted replaces mutants.cc, so that file is a library of its own.
 capstan_library(capstan_no_mutants)
@@ -68,9 +70,6 @@ capstan_test_program(sim_tests LINK ${all} capstan_simulator ${doctest} FILES si
 capstan_test_program(clients_tests LINK ${all} capstan_test_fakes ${doctest} FILES clients/*.cc)
 capstan_test_program(model_tests LINK ${core} capstan_model ${doctest} FILES model/*_test.cc)
 capstan_test_program(tidy_tests LINK ${core} ${doctest} FILES tidy/*.cc)
-foreach(name ap_tests cp_tests cli_tests app_tests tidy_tests)
-  target_compile_definitions(${name}_code PRIVATE ${source_dir})
-endforeach()
 
 capstan_test_program(sim LINK ${all} capstan_simulator FILES sim/main.cc)
 capstan_test_program(mode_switch_model LINK ${core} capstan_model FILES model/main.cc)

@@ -6,13 +6,14 @@
 
 #include "tests/app/processes.h"
 #include "tests/app/shop.h"
+#include "tests/support/checkout/source_dir.h"
 
 namespace capstan::node {
 namespace {
 
 // What one part of tests/app/python/keyspaces.py finds wrong.
 std::string clients_find(const Shop& shop, const std::string& part) {
-  return said_by("/usr/bin/python3 " CAPSTAN_SOURCE_DIR "/tests/app/python/keyspaces.py " +
+  return said_by("/usr/bin/python3 " + test::source_dir() + "/tests/app/python/keyspaces.py " +
                  capstan_program() + " " + shop.cluster.endpoints() + " " + part);
 }
 

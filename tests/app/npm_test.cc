@@ -6,6 +6,7 @@
 
 #include "tests/app/as_etcd.h"
 #include "tests/app/processes.h"
+#include "tests/support/checkout/source_dir.h"
 
 namespace capstan::node {
 
@@ -13,11 +14,10 @@ namespace {
 
 void walk_with_etcd3(const std::string& part, const std::string& says, const Ground& ground = {}) {
   if (!installed((npm_modules() + "/etcd3/package.json").c_str())) return;
-  walk_all(
-      {{"NODE_PATH=" + npm_modules() +
-            " node --no-deprecation " CAPSTAN_SOURCE_DIR "/tests/app/npm/etcd3_walk.js @ " + part,
-        says}},
-      ground);
+  walk_all({{"NODE_PATH=" + npm_modules() + " node --no-deprecation " + test::source_dir() +
+                 "/tests/app/npm/etcd3_walk.js @ " + part,
+             says}},
+           ground);
 }
 
 }  // namespace

@@ -7,6 +7,7 @@
 
 #include "tests/app/as_etcd.h"
 #include "tests/app/processes.h"
+#include "tests/support/checkout/source_dir.h"
 
 namespace capstan::node {
 
@@ -16,7 +17,8 @@ void walk_with_etcd3(const std::string& part, const std::string& says, const Gro
                      std::vector<Line> before = {}) {
   if (!installed("/usr/lib/python3/dist-packages/etcd3/__init__.py")) return;
   before.push_back(
-      {"/usr/bin/python3 " CAPSTAN_SOURCE_DIR "/tests/app/python/etcd3_walk.py @ " + part, says});
+      {"/usr/bin/python3 " + test::source_dir() + "/tests/app/python/etcd3_walk.py @ " + part,
+       says});
   walk_all(before, ground);
 }
 

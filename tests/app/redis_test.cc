@@ -10,11 +10,12 @@
 
 #include "net/resp/resp_commands.h"
 #include "tests/app/redis_walk.h"
+#include "tests/support/checkout/source_dir.h"
 
 namespace capstan::node::redis {
 
 TEST_CASE("redis: the page of commands has them all") {
-  std::ifstream file(CAPSTAN_SOURCE_DIR "/docs/redis.md");
+  std::ifstream file(test::source_dir() + "/docs/redis.md");
   const std::string page((std::istreambuf_iterator<char>(file)), {});
   for (const net::RespCommand& command : net::resp_commands()) {
     CAPTURE(command.name);

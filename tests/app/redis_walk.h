@@ -13,6 +13,7 @@
 
 #include "tests/app/processes.h"
 #include "tests/support/asked.h"
+#include "tests/support/checkout/source_dir.h"
 #include "tests/support/free_ports.h"
 
 namespace capstan::node::redis {
@@ -93,15 +94,14 @@ inline Line cli(const std::string& command, std::string says) {
 }
 
 inline Line python(const std::string& part, std::string says) {
-  return {"/usr/bin/python3 " CAPSTAN_SOURCE_DIR
-          "/tests/app/python/redis_walk.py 127.0.0.1:$port " +
-              part,
+  return {"/usr/bin/python3 " + test::source_dir() +
+              "/tests/app/python/redis_walk.py 127.0.0.1:$port " + part,
           std::move(says)};
 }
 
 inline Line ioredis(std::string says) {
-  return {"NODE_PATH=" + npm_modules() +
-              " node " CAPSTAN_SOURCE_DIR "/tests/app/npm/redis_walk.js $port",
+  return {"NODE_PATH=" + npm_modules() + " node " + test::source_dir() +
+              "/tests/app/npm/redis_walk.js $port",
           std::move(says)};
 }
 

@@ -8,6 +8,7 @@
 #include <cstdlib>
 #include <filesystem>
 
+#include "tests/support/checkout/source_dir.h"
 #include "tests/support/skip.h"
 
 namespace capstan::test {
@@ -37,7 +38,7 @@ std::string capstan_program() {
 std::string etcd_program() {
   const std::string of_system = "/usr/bin/etcd";
   return std::filesystem::exists(of_system) ? of_system
-                                            : CAPSTAN_SOURCE_DIR "/build/etcd" + of_system;
+                                            : test::source_dir() + "/build/etcd" + of_system;
 }
 
 Said run_line(const std::string& line) {

@@ -11,6 +11,8 @@
 #include <string>
 #include <vector>
 
+#include "tests/support/checkout/source_dir.h"
+
 namespace {
 
 namespace fs = std::filesystem;
@@ -104,7 +106,7 @@ std::vector<Include> all_includes() {
   Names layers;
   for (const auto& [folder, unused] : kMayInclude) layers.insert(*fs::path(folder).begin());
   for (const std::string& room : layers) {
-    const fs::path root(CAPSTAN_SOURCE_DIR);
+    const fs::path root = capstan::test::source_dir();
     for (const auto& entry : fs::recursive_directory_iterator(root / room)) {
       const std::string extension = entry.path().extension();
       if (extension != ".h" && extension != ".cc") continue;
@@ -157,7 +159,7 @@ TEST_CASE("tidy: a .cc file includes its own header first") {
   for (const auto& [file, header] : first) {
     if (!file.ends_with(".cc")) continue;
     const std::string own = file.substr(0, file.size() - 3) + ".h";
-    if (!fs::exists(fs::path(CAPSTAN_SOURCE_DIR) / own)) continue;
+    if (!fs::exists(fs::path(capstan::test::source_dir()) / own)) continue;
     CAPTURE(file);
     CHECK(header == own);
   }
@@ -210,7 +212,7 @@ TEST_CASE("tidy: a standard header is included where it is used, by the file or 
     const std::string& file = it->first;
     Names seen, headers;
     add_headers(file, includes, seen, headers);
-    std::ifstream in(fs::path(CAPSTAN_SOURCE_DIR) / file);
+    std::ifstream in(fs::path(capstan::test::source_dir()) / file);
     std::string line;
     while (std::getline(in, line)) {
       line.resize(std::min(line.find("//"), line.size()));

@@ -11,6 +11,7 @@
 #include <vector>
 
 #include "tests/ap/engine/redis_text.h"
+#include "tests/support/checkout/source_dir.h"
 
 namespace capstan::ap::test {
 namespace {
@@ -20,7 +21,7 @@ struct ConflictRule {
 };
 
 std::vector<ConflictRule> documented_rules() {
-  std::ifstream page(CAPSTAN_SOURCE_DIR "/docs/consistency.md");
+  std::ifstream page(test::source_dir() + "/docs/consistency.md");
   std::string line;
   while (std::getline(page, line) && !line.starts_with("| Type | Before | A | B |")) continue;
   std::getline(page, line);
