@@ -39,10 +39,9 @@ bool is_administration(const RequestBody& body) {
 
 }  // namespace
 
-AccessGate::AccessGate(const EngineConfig& config, const ReplicationGroup& group, SavedAccess saved)
+AccessGate::AccessGate(const EngineConfig& config, const GroupTable& groups, SavedAccess saved)
     : config_(config),
-      log_(group.cp()),
-      replica_(group.ap()),
+      groups_(groups),
       save_(std::move(saved.save)),
       saved_(std::move(saved.rules)) {
   if (save_ && replica_ != nullptr) replica_->restore_users(saved_);
@@ -60,7 +59,7 @@ const Auth& AccessGate::rules() const {
 
 void AccessGate::follow() {
   if (log_ != nullptr) follow_log();
-  if (save_ && (known_ || lost_data_) && now_.monotonic >= retry_save_at_) save();
+  if (save_ && (known_ || lost_data_) && groups_.now().monotonic >= retry_save_at_) save();
 }
 
 void AccessGate::follow_log() {
@@ -94,7 +93,7 @@ void AccessGate::save() {
   if (!bytes) return;
   if (const Status done = bytes == saved_ ? Status() : save_(*bytes); !done) {
     trace(Level::kError, "access_not_stored", done.error().context + "; retrying");
-    retry_save_at_ = now_.monotonic + kAccessSaveRetry;
+    retry_save_at_ = groups_.now().monotonic + kAccessSaveRetry;
     return;
   }
   saved_ = std::move(bytes);
@@ -206,15 +205,13 @@ std::optional<Refusal> AccessGate::admit(Target target, const Request& request, 
 
 std::optional<Refusal> AccessGate::denied(const Caller& caller, const RequestBody& body) {
   const auto no_keys = [](std::int64_t) { return std::vector<std::string>(); };
-  return tokens_.denied(rules(), caller, body, now_, no_keys);
+  return tokens_.denied(rules(), caller, body, groups_.now(), no_keys);
 }
 
 // Returns only a missing permission. The engine reports a missing login at its own position.
 std::optional<Refusal> AccessGate::lacks_permission(const Caller& caller, const RequestBody& body) {
-  const ReplicationGroup* group = leases_();
-  std::optional<Refusal> why = group == nullptr ? denied(caller, body)
-                               : group->cp()    ? group->cp()->denied(caller, body)
-                                                : group->ap()->denied(caller, body);
+  const ReplicationGroup* group = groups_.find(groups_.rules().own().group());  // has the leases
+  std::optional<Refusal> why = group ? group->denied(caller, body) : denied(caller, body);
   return why && why->reason == Reason::kPermissionDenied ? why : std::nullopt;
 }
 
@@ -232,7 +229,7 @@ Answer AccessGate::with_readable_leases(Caller caller, Answer answer) {
     if (const auto* leases = std::get_if<LeasesResult>(&reply.body)) {
       for (const std::int64_t id : leases->ids) {
         if (auto why = lacks_permission(caller, LeaseTimeToLiveRequest{.id = id, .keys = true})) {
-          return answer(refused(why->reason, std::move(why->detail)));
+          return answer(refused(*std::move(why)));
         }
       }
     }
@@ -242,7 +239,7 @@ Answer AccessGate::with_readable_leases(Caller caller, Answer answer) {
 
 std::string AccessGate::token_for_certificate(const std::string& name) const {
   const Auth& auth = rules();
-  return auth.enabled() && !name.empty() ? tokens_.issue(auth.key(), {name}, now_, 0) : "";
+  return auth.enabled() && !name.empty() ? tokens_.issue(auth.key(), {name}, groups_.now(), 0) : "";
 }
 
 // AP keyspaces stay available without a quorum, so their clients must be able to log in.
@@ -251,16 +248,15 @@ Answer AccessGate::with_local_login(std::string user, Answer answer) {
     const bool unavailable =
         reply.reason == Reason::kNoQuorum || reply.reason == Reason::kNoLeader ||
         reply.reason == Reason::kTimeout || reply.reason == Reason::kRecovering;
-    const std::vector<KeyspaceRule>& keyspaces = log_->keyspaces().rules().all();
     if (!unavailable || !known_ ||
-        std::ranges::count(keyspaces, Mode::kAp, &KeyspaceRule::mode) == 0) {
+        std::ranges::count(groups_.rules().all(), Mode::kAp, &KeyspaceRule::mode) == 0) {
       return answer(std::move(reply));
     }
     Reply local;
     if (auto why =
-            tokens_.log_in(snapshot_, user, now_, nonces_.next(),
+            tokens_.log_in(snapshot_, user, groups_.now(), nonces_.next(),
                            local.body.emplace<AuthenticateResult>(), Tokens::Kind::kUnconfirmed)) {
-      local = refused(why->reason, std::move(why->detail));
+      local = refused(*std::move(why));
     } else {
       has_local_logins_ = true;
     }

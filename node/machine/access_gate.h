@@ -30,14 +30,9 @@ struct SavedAccess {
 
 class AccessGate {
  public:
-  // `config` and the default `group` outlive the gate.
-  AccessGate(const EngineConfig& config, const ReplicationGroup& group, SavedAccess saved);
+  // `config` and `groups` outlive the gate. The default group must have started.
+  AccessGate(const EngineConfig& config, const GroupTable& groups, SavedAccess saved);
 
-  void begin_turn(Now now) { now_ = now; }
-  // `group` returns the group of the default keyspace, or null while that is not open.
-  void find_leases_in(std::function<const ReplicationGroup*()> group) {
-    leases_ = std::move(group);
-  }
   void tick();
   // Takes over and saves changed rules. Call it after the default group has applied changes.
   void follow();
@@ -62,7 +57,7 @@ class AccessGate {
   std::optional<Refusal> local_refusal(Target target, const Caller& caller) const;
   // Checks against rules(). It ignores the keys that are attached to leases.
   std::optional<Refusal> denied(const Caller& caller, const RequestBody& body);
-  void authenticate(Caller& caller) { tokens_.authenticate(rules(), caller, now_); }
+  void authenticate(Caller& caller) { tokens_.authenticate(rules(), caller, groups_.now()); }
   // Empty while authentication is disabled.
   std::string token_for_certificate(const std::string& name) const;
 
@@ -81,13 +76,12 @@ class AccessGate {
   Answer with_auth_status(AuthRequest::Action action, Answer answer) const;
 
   const EngineConfig& config_;
-  cp::Engine* const log_;  // exactly one of these two is set
-  ap::Engine* const replica_;
+  const GroupTable& groups_;
+  cp::Engine* const log_ = groups_.default_group().cp();  // exactly one of these two is set
+  ap::Engine* const replica_ = groups_.gossip();
   std::function<Status(ByteView)> save_;
-  std::function<const ReplicationGroup*()> leases_;
   Tokens& tokens_ = *config_.tokens;
   Rng nonces_{config_.seed + 3};
-  Now now_;
 
   cp::AuthSnapshot snapshot_;
   bool known_ = true;       // snapshot_ is at least as new as anything this node has enforced

@@ -11,7 +11,7 @@ namespace capstan::node {
 void AddressUpdate::tick() {
   constexpr std::uint64_t kRetryTicks = 5;
   if (!pending() || requests_.waits() || ++ticks_ % kRetryTicks != 0 || !knows_membership()) return;
-  const std::optional<Member> self = engines_.member(config_.self);
+  const std::optional<Member> self = groups_.default_group().member(config_.self);
   if (!self) return;
   // Release 0.1.0 stored the comparison form of a host name. That difference is not a move.
   const std::optional<HostPort> at = address_of(address_);
@@ -20,7 +20,7 @@ void AddressUpdate::tick() {
   if (self->peer == address_ || respelled) return address_.clear();
   if (is_url_list(address_) && config_.cluster_version() < ClusterVersion::k2) return;
   requests_.submit(
-      engines_.owner(),
+      *groups_.default_group().engine,
       MemberChangeRequest{.action = MemberChangeRequest::Action::kUpdate,
                           .member = config_.self,
                           .peer = address_,
@@ -28,10 +28,10 @@ void AddressUpdate::tick() {
 }
 
 bool AddressUpdate::knows_membership() const {
-  if (const ap::Engine* gossip = engines_.gossip()) {
+  if (const ap::Engine* gossip = groups_.gossip()) {
     return gossip->members().peers().empty() || gossip->members().known_to_any();
   }
-  const cp::Engine& log = *engines_.log();
+  const cp::Engine& log = *groups_.log();
   return log.ready() && log.applied() >= log.raft().config_index();
 }
 

@@ -9,16 +9,16 @@
 #include <utility>
 
 #include "engine/engine.h"
-#include "node/machine/member_engines.h"
+#include "node/machine/group_table.h"
 #include "node/machine/requests.h"
 
 namespace capstan::node {
 
 class AddressUpdate {
  public:
-  // `config` must outlive this object. An empty `address` means that the node has not moved.
-  AddressUpdate(const EngineConfig& config, MemberEngines engines, std::string address)
-      : config_(config), engines_(std::move(engines)), address_(std::move(address)) {}
+  // The references must outlive this object. An empty `address` means that the node has not moved.
+  AddressUpdate(const EngineConfig& config, const GroupTable& groups, std::string address)
+      : config_(config), groups_(groups), address_(std::move(address)) {}
 
   void tick();
   bool pending() const { return !address_.empty(); }
@@ -27,7 +27,7 @@ class AddressUpdate {
   bool knows_membership() const;
 
   const EngineConfig& config_;
-  MemberEngines engines_;
+  const GroupTable& groups_;
   std::string address_;
   std::uint64_t ticks_ = 0;
   InternalRequests requests_;

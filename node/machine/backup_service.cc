@@ -46,7 +46,7 @@ class BackupService::Stream final : public BackupStream {
   std::optional<std::expected<Piece, Refusal>> next() override {
     if (refusal_) return std::unexpected(*refusal_);
     if (!prepared_ || !encoder_) return std::nullopt;
-    waiting_since_ = service_.now_.monotonic;
+    waiting_since_ = service_.groups_.now().monotonic;
     Result<std::string> bytes = encoder_->next(kBackupPieceBytes);
     if (!bytes) {
       Refusal corrupt{Reason::kCorrupt, "refused: " + bytes.error().context};
@@ -62,7 +62,7 @@ class BackupService::Stream final : public BackupStream {
   }
 
   void tick(bool knows_keyspaces) {
-    const Micros now = service_.now_.monotonic;
+    const Micros now = service_.groups_.now().monotonic;
     if (!waiting_since_) waiting_since_ = now;
     const Micros waited = now - *waiting_since_;
     if (!encoder_) {
@@ -107,10 +107,8 @@ class BackupService::Stream final : public BackupStream {
   }
 
   std::optional<Refusal> denied() const {
-    const ReplicationGroup& group = service_.groups_.default_group();
     const RequestBody root_only = HashRequest{};
-    return group.mode() == Mode::kCp ? group.cp()->denied(caller_, root_only)
-                                     : group.ap()->denied(caller_, root_only);
+    return service_.groups_.default_group().denied(caller_, root_only);
   }
 
   // The CP group of an AP cluster holds nothing before the first keyspace.
@@ -167,7 +165,7 @@ class BackupService::Stream final : public BackupStream {
     NodeSnapshot snapshot{{.cluster = config.cluster,
                            .mode = service_.groups_.default_group().mode(),
                            .member = config.name,
-                           .time = service_.now_.wall,
+                           .time = service_.groups_.now().wall,
                            .warnings = {warnings.begin(), warnings.end()}}};
     // A node that was catching up may have learned only now that auth is enabled.
     std::optional<Refusal> refused = denied();
@@ -193,8 +191,7 @@ class BackupService::Stream final : public BackupStream {
     }
     // An etcd database without any of the keys would restore as an empty store, without an error.
     const bool converts = format_ != nullptr && manifest.mode == Mode::kCp &&
-                          manifest.version > 1 &&
-                          cp_group()->cp()->keyspaces().rules().own().mode == Mode::kCp;
+                          manifest.version > 1 && service_.groups_.rules().own().mode == Mode::kCp;
     encoder_ = converts ? format_(std::move(snapshot))
                         : std::make_unique<BackupEncoder>(std::move(snapshot));
   }
@@ -215,8 +212,8 @@ class BackupService::Stream final : public BackupStream {
       if (*barrier_ != Barrier::kPassed && log->cp()->applied() < recovered) {
         return not_ready("has restarted and needs a quorum to apply its Raft log");
       }
-      snapshot.describe(log->cp()->keyspaces().rules());
-      for (const KeyspaceRule& rule : log->cp()->keyspaces().rules().all()) {
+      snapshot.describe(service_.groups_.rules());
+      for (const KeyspaceRule& rule : service_.groups_.rules().all()) {
         if (auto refused = add_keyspace(rule, snapshot)) return refused;
       }
     }
@@ -287,12 +284,9 @@ std::unique_ptr<BackupStream> BackupService::open(const Caller& caller, std::fun
   return std::make_unique<Stream>(*this, caller, std::move(ready), format);
 }
 
-void BackupService::begin_turn(Now now) {
-  now_ = now;
+void BackupService::begin_turn() {
   if (recovered_index_) return;
-  if (const ReplicationGroup* log = groups_.find(kRaftGroup)) {
-    recovered_index_ = log->cp()->raft().log().last_index();
-  }
+  if (const cp::Engine* log = groups_.log()) recovered_index_ = log->raft().log().last_index();
 }
 
 void BackupService::tick(bool knows_keyspaces) {

@@ -31,7 +31,7 @@ class BackupService {
   // Never returns null: a refusal is the stream's first result. Requires root if auth is enabled.
   std::unique_ptr<BackupStream> open(const Caller& caller, std::function<void()> ready,
                                      BackupFormat format);
-  void begin_turn(Now now);
+  void begin_turn();
   void tick(bool knows_keyspaces);
   // Cancels all backups and refuses later ones.
   void stop();
@@ -43,7 +43,6 @@ class BackupService {
 
   const EngineConfig& config_;
   GroupTable& groups_;
-  Now now_;
   // The node may have acknowledged the Raft entries up to this index before it restarted.
   std::optional<Index> recovered_index_;
   std::vector<Stream*> queue_;  // only the first one runs

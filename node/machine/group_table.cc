@@ -1,5 +1,6 @@
 #include "node/machine/group_table.h"
 
+#include <algorithm>
 #include <ranges>
 #include <utility>
 
@@ -10,6 +11,18 @@
 #include "cp/raft/quorum.h"
 
 namespace capstan::node {
+namespace {
+
+const cp::Config& applied_membership(const cp::Engine& log) {
+  return log.raft().config_at(log.applied());
+}
+
+bool has_standing(const ap::Engine& engine, MemberId id, ap::Standing standing) {
+  const ap::GroupMember* known = engine.members().group().find(id);
+  return known != nullptr && known->standing == standing;
+}
+
+}  // namespace
 
 cp::Engine* ReplicationGroup::cp() const {
   return mode() == Mode::kCp ? static_cast<cp::Engine*>(engine.get()) : nullptr;
@@ -26,6 +39,33 @@ bool ReplicationGroup::replicated() const {
   return cp::has_quorum(raft.config(), [&](MemberId voter) { return voter != raft.self(); });
 }
 
+std::optional<Refusal> ReplicationGroup::denied(const Caller& caller,
+                                                const RequestBody& body) const {
+  return mode() == Mode::kAp ? ap()->denied(caller, body) : cp()->denied(caller, body);
+}
+
+std::vector<Member> ReplicationGroup::members() const {
+  return mode() == Mode::kAp ? ap()->members().present() : applied_membership(*cp()).members;
+}
+
+std::optional<Member> ReplicationGroup::member(MemberId member_id) const {
+  for (Member& each : members()) {
+    if (each.id == member_id) return std::move(each);
+  }
+  return std::nullopt;
+}
+
+bool ReplicationGroup::is_leaving(MemberId member_id) const {
+  if (mode() == Mode::kAp) return has_standing(*ap(), member_id, ap::Standing::kLeaving);
+  return applied_membership(*cp()).is_leaving(member_id);
+}
+
+bool ReplicationGroup::was_removed(MemberId member_id) const {
+  if (mode() == Mode::kAp) return has_standing(*ap(), member_id, ap::Standing::kRemoved);
+  const cp::Config& config = applied_membership(*cp());
+  return !config.is_member(member_id) && config.was_removed(member_id);
+}
+
 GroupTable::~GroupTable() {
   while (!groups_.empty()) groups_.pop_back();
 }
@@ -33,16 +73,16 @@ GroupTable::~GroupTable() {
 const ReplicationGroup& GroupTable::start(GroupId id, EngineConfig config,
                                           std::unique_ptr<Store> store) {
   CAPSTAN_ASSERT(find(id) == nullptr);
+  if (groups_.empty()) initial_rules_ = KeyspaceRules(group_mode(id), config.epoch);
   config.node = store->node;
   config.incarnation = store->incarnation;
   if (store->read_failed) config.base_failed = store->read_failed;
   std::unique_ptr<Engine> engine;
   if (group_mode(id) == Mode::kCp) {
     config.quota_bytes = quotas_.cp_bytes;
-    const Mode default_mode = groups_.empty() ? Mode::kCp : Mode::kAp;
     engine = std::make_unique<cp::Engine>(std::move(config), store->base(), store->disk(),
                                           static_cast<cp::Sender&>(*this),
-                                          std::move(store->recovered), default_mode);
+                                          std::move(store->recovered), initial_rules_.own().mode);
   } else {
     config.quota_bytes = quotas_.ap_bytes;
     config.epoch = creation_epoch(id);
@@ -50,7 +90,7 @@ const ReplicationGroup& GroupTable::start(GroupId id, EngineConfig config,
         std::make_unique<ap::Engine>(std::move(config), store->base(), store->disk(),
                                      static_cast<ap::Sender&>(*this), std::move(store->recovered));
   }
-  if (now_) engine->begin_turn(*now_);
+  if (has_time_) engine->begin_turn(now_);
   for (const MemberId peer : connected_) engine->peer_connected(peer);
   groups_.push_back({id, std::move(store), std::move(engine)});
   if (after_start_) after_start_(groups_.back());
@@ -77,8 +117,24 @@ const ReplicationGroup* GroupTable::find(GroupId id) const {
   return nullptr;
 }
 
+cp::Engine* GroupTable::log() const {
+  const ReplicationGroup* group = find(kRaftGroup);
+  return group != nullptr ? group->cp() : nullptr;
+}
+
+const KeyspaceRules& GroupTable::rules() const {
+  const cp::Engine* agreed = log();
+  return agreed != nullptr ? agreed->keyspaces().rules() : initial_rules_;
+}
+
+const KeyspaceRule* GroupTable::rule(Epoch epoch) const {
+  const auto found = std::ranges::find(rules().all(), epoch, &KeyspaceRule::epoch);
+  return found != rules().all().end() ? &*found : nullptr;
+}
+
 void GroupTable::begin_turn(Now now) {
   now_ = now;
+  has_time_ = true;
   for (ReplicationGroup& group : groups_) group.engine->begin_turn(now);
 }
 
@@ -88,7 +144,7 @@ void GroupTable::tick() {
 
 void GroupTable::receive(MemberId from, PeerMessage message) {
   if (auto* raft = std::get_if<cp::Message>(&message)) {
-    if (const auto* group = find(kRaftGroup)) group->cp()->receive(from, std::move(*raft));
+    if (cp::Engine* engine = log()) engine->receive(from, std::move(*raft));
     return;
   }
   auto& gossip = std::get<ap::Message>(message);

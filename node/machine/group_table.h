@@ -1,7 +1,8 @@
 // The replication groups of one node. A group is an engine and the store that holds its data.
 //
 // The table starts, drives and stops every engine in the same way. The first group is the default
-// group. Other groups may refer to it, so groups are destroyed in reverse order.
+// group, which decides the membership. Other groups may refer to it, so groups are destroyed in
+// reverse order.
 #pragma once
 
 #include <cstdint>
@@ -12,6 +13,7 @@
 #include <set>
 #include <string>
 #include <variant>
+#include <vector>
 
 #include "ap/wire/message.h"
 #include "ap/wire/ports.h"
@@ -55,6 +57,14 @@ struct ReplicationGroup {
   ap::Engine* ap() const;
   // Whether the other members could rebuild this replica.
   bool replicated() const;
+  // Checks the permissions as the engine would, without running the request.
+  std::optional<Refusal> denied(const Caller& caller, const RequestBody& body) const;
+
+  // These ignore Raft configurations that are not applied yet.
+  std::vector<Member> members() const;
+  std::optional<Member> member(MemberId member_id) const;
+  bool is_leaving(MemberId member_id) const;
+  bool was_removed(MemberId member_id) const;
 };
 
 // The limit on the data size of each group; 0 means no limit.
@@ -88,6 +98,12 @@ class GroupTable final : private cp::Sender, private ap::Sender {
   const ReplicationGroup& default_group() const { return groups_.front(); }
   // Returns null if the group is unknown or retired.
   const ReplicationGroup* find(GroupId id) const;
+  cp::Engine* log() const;  // null in an AP cluster without keyspaces
+  ap::Engine* gossip() const { return default_group().ap(); }  // null in a CP cluster
+  // Without a Raft group, the default group serves all keys.
+  const KeyspaceRules& rules() const;
+  const KeyspaceRule* rule(Epoch epoch) const;  // null if no current rule has this epoch
+  const Now& now() const { return now_; }       // of the current turn; zero before the first
 
   void begin_turn(Now now);
   void tick();
@@ -109,7 +125,9 @@ class GroupTable final : private cp::Sender, private ap::Sender {
   Quotas quotas_;
   std::list<ReplicationGroup> groups_;
   std::set<MemberId> connected_;
-  std::optional<Now> now_;
+  KeyspaceRules initial_rules_;
+  Now now_;
+  bool has_time_ = false;
   std::function<void(const ReplicationGroup&)> after_start_;
   std::function<void(GroupId)> before_erase_;
 };

@@ -1,28 +1,28 @@
 #include "node/machine/handover.h"
 
 #include <algorithm>
-#include <utility>
 
 #include "ap/engine/engine.h"
 #include "ap/gossip/members.h"
 #include "core/util/trace.h"
 #include "cp/engine/engine.h"
+#include "node/machine/keyspace_groups.h"
 #include "node/machine/mutants.h"
 
 namespace capstan::node {
 
 void Handover::follow_membership() {
   if (stage_ == Stage::kRemoved) return;
-  if (engines_.was_removed(config_.self)) {
+  if (cluster().was_removed(config_.self)) {
     stage_ = Stage::kRemoved;
     refusal_ = {Reason::kRemoved, "refused: " + config_.name +
                                       " was removed from the cluster and should be stopped. Not "
                                       "applied. Use another member."};
     return;
   }
-  const ap::Engine* gossip = engines_.gossip();
+  const ap::Engine* gossip = groups_.gossip();
   const bool leaves =
-      gossip != nullptr ? gossip->members().must_leave() : engines_.is_leaving(config_.self);
+      gossip != nullptr ? gossip->members().must_leave() : cluster().is_leaving(config_.self);
   if (!leaves || stage_ == Stage::kLeaving) return;
   stage_ = Stage::kLeaving;
   refusal_ = {Reason::kShuttingDown, "refused: " + config_.name +
@@ -31,27 +31,27 @@ void Handover::follow_membership() {
   trace(Level::kInfo, "handover", config_.name + " is handing over its keyspaces");
 }
 
-void Handover::tick() {
-  cp::Engine* log = stage_ == Stage::kMember ? nullptr : engines_.log();
-  if (log == nullptr || !log->knows_keyspaces()) return;
+void Handover::tick(const KeyspaceGroups& keyspaces) {
+  cp::Engine& log = *groups_.log();
+  if (stage_ == Stage::kMember || !log.knows_keyspaces()) return;
   if (stage_ == Stage::kLeaving) {
-    const bool has_left = mutants::handover_unfinished || leave_groups(*log);
-    if (!requests_.waits()) has_left ? confirm(*log) : resign(*log);
+    const bool has_left = mutants::handover_unfinished || leave_groups(keyspaces);
+    if (!requests_.waits()) has_left ? confirm(log) : resign(log);
     return;
   }
-  for (const KeyspaceRule& rule : log->keyspaces().rules().all()) {
-    if (ap::Engine* group = engines_.group(rule.epoch)) group->follow({}, {config_.self});
+  for (const KeyspaceRule& rule : groups_.rules().all()) {
+    if (ap::Engine* group = keyspaces.find(rule.epoch)) group->follow({}, {config_.self});
   }
 }
 
-bool Handover::leave_groups(const cp::Engine& log) {
+bool Handover::leave_groups(const KeyspaceGroups& keyspaces) {
   bool done = true;
-  for (const KeyspaceRule& rule : log.keyspaces().rules().all()) {
+  for (const KeyspaceRule& rule : groups_.rules().all()) {
     const bool owes_orphans = std::ranges::find(rule.without, config_.self) != rule.without.end();
     if (rule.fenced || rule.leaving || owes_orphans) {
       done = false;
     } else if (rule.mode == Mode::kAp && !rule.within && !rule.is_founding()) {
-      ap::Engine* group = engines_.group(rule.epoch);
+      ap::Engine* group = keyspaces.find(rule.epoch);
       if (group != nullptr) group->leave();
       done = done && group != nullptr && group->members().standing() == ap::Standing::kRemoved;
     }
@@ -71,7 +71,7 @@ void Handover::resign(cp::Engine& log) {
   const cp::Raft& raft = log.raft();
   if (!raft.established() || mutants::leaving_leader_stays) return;
   for (const MemberId voter : raft.config().voters) {
-    const bool stays = !engines_.is_leaving(voter) && !engines_.was_removed(voter);
+    const bool stays = !cluster().is_leaving(voter) && !cluster().was_removed(voter);
     const bool can_lead = !raft.is_witness(voter) && raft.connected(voter) &&
                           raft.standing_of(voter) == cp::Standing::kNormal;
     if (stays && can_lead) return requests_.submit(log, MoveLeaderRequest{voter});

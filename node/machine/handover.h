@@ -12,23 +12,24 @@
 
 #include <cstdint>
 #include <optional>
-#include <utility>
 
 #include "engine/engine.h"
-#include "node/machine/member_engines.h"
+#include "node/machine/group_table.h"
 #include "node/machine/requests.h"
 
 namespace capstan::node {
 
+class KeyspaceGroups;
+
 class Handover {
  public:
-  // `config` must outlive this object.
-  Handover(const EngineConfig& config, MemberEngines engines)
-      : config_(config), engines_(std::move(engines)) {}
+  // The references must outlive this object.
+  Handover(const EngineConfig& config, const GroupTable& groups)
+      : config_(config), groups_(groups) {}
 
   // Call after the log has applied entries and before keyspaces resume waiting requests.
   void follow_membership();
-  void tick();
+  void tick(const KeyspaceGroups& keyspaces);
 
   // Why this node accepts no writes in AP keyspaces.
   const std::optional<Refusal>& refusal() const { return refusal_; }
@@ -36,12 +37,13 @@ class Handover {
  private:
   enum class Stage : std::uint8_t { kMember, kLeaving, kRemoved };
 
-  bool leave_groups(const cp::Engine& log);  // true once nothing is left to hand over
+  bool leave_groups(const KeyspaceGroups& keyspaces);  // true once nothing is left to hand over
   void confirm(cp::Engine& log);
   void resign(cp::Engine& log);
+  const ReplicationGroup& cluster() const { return groups_.default_group(); }
 
   const EngineConfig& config_;
-  MemberEngines engines_;
+  const GroupTable& groups_;
   Stage stage_ = Stage::kMember;
   std::optional<Refusal> refusal_;
   InternalRequests requests_;

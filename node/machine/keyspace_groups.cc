@@ -45,17 +45,13 @@ Micros earliest_wall(const ClockOffsets* clocks, Now now) {
 KeyspaceGroups::KeyspaceGroups(const EngineConfig& config, GroupTable& table, Stores& stores,
                                const Auth& users)
     : config_(config),
-      log_(*table.find(kRaftGroup)->cp()),
-      own_(table.default_group().ap()),
+      log_(*table.log()),
+      own_(table.gossip()),
       users_(users),
       stores_(stores),
       table_(table) {
   if (own_ != nullptr) misrouted_.emplace(log_, *own_, "", config_.epoch);
 }
-
-KeyspaceGroups::~KeyspaceGroups() = default;
-
-void KeyspaceGroups::begin_turn(Now now) { now_ = now; }
 
 void KeyspaceGroups::tick() {
   if (++ticks_ % kLookTicks == 0) look_after_members();
@@ -74,11 +70,11 @@ void KeyspaceGroups::end_turn() {
 }
 
 void KeyspaceGroups::move_misrouted() {
-  if (misrouted_) misrouted_->advance(now_.monotonic);
+  if (misrouted_) misrouted_->advance(now());
   for (const KeyspaceRule& rule : log_.keyspaces().rules().all()) {
     const auto group = groups_.find(rule.epoch);
     if (group == groups_.end() || !group->second.misrouted || rule.is_changing()) continue;
-    group->second.misrouted->advance(now_.monotonic);
+    group->second.misrouted->advance(now());
   }
 }
 
@@ -102,11 +98,10 @@ bool KeyspaceGroups::serves(const Request& request, const KeyspaceRule& rule) co
 std::optional<Wait> KeyspaceGroups::wait_for(const KeyspaceRule& rule, const Request& request) {
   if (serves(request, rule)) return std::nullopt;
   Group& group = groups_[rule.epoch];  // where the rule came in this very turn it opens at its end
-  if (!group.delays_since) group.delays_since = now_.monotonic;
+  if (!group.delays_since) group.delays_since = now();
   const auto is_over = [this, epoch = rule.epoch](const Request& waiting) {
-    const std::vector<KeyspaceRule>& all = log_.keyspaces().rules().all();
-    const auto current = std::ranges::find(all, epoch, &KeyspaceRule::epoch);
-    return current == all.end() ? !groups_.contains(epoch) : serves(waiting, *current);
+    const KeyspaceRule* current = table_.rule(epoch);
+    return current == nullptr ? !groups_.contains(epoch) : serves(waiting, *current);
   };
   const std::string why =
       group.change
@@ -159,11 +154,11 @@ void KeyspaceGroups::advance(const KeyspaceRule& rule, Group& group) {
   std::optional<CopyReport> copy = copy_in(group, rule);
   const bool is_logged = copy && std::ranges::count(rule.copies, *copy) > 0;
   group.confirmed_fence = rule.fenced && (group.confirmed_fence || is_logged);
-  const bool more = group.change->advance(rule, engine, std::move(copy), now_);
+  const bool more = group.change->advance(rule, engine, std::move(copy), table_.now());
   const bool at_once = more || group.part.goes_on();
   if ((at_once || takes_more) && config_.wants_turn) config_.wants_turn(at_once ? 0 : kRests);
   if (!group.delays_since || rule.fenced || find(rule.epoch) == nullptr) return;
-  const Micros longest = std::min(now_.monotonic - *group.delays_since, kWaitsAtMost);
+  const Micros longest = std::min(now() - *group.delays_since, kWaitsAtMost);
   group.delays_since.reset();
   trace(Level::kInfo, "keyspace_waited",
         config_.name + " resumed serving \"" + rule.prefix + "\"; clients waited " +
@@ -221,11 +216,11 @@ void KeyspaceGroups::end(Group group, Epoch epoch) {
   if (config_.wants_turn) config_.wants_turn(0);
   if (!group.opens) return;  // somebody had asked, and no more
   const bool opens = !group.change;
-  over_.push_back({epoch, std::move(group), now_.monotonic, opens});
+  over_.push_back({epoch, std::move(group), now(), opens});
 }
 
 bool KeyspaceGroups::has_answered(const Over& over) const {
-  return over.group.pin.use_count() == 1 || now_.monotonic - over.since > kAnswersWithin;
+  return over.group.pin.use_count() == 1 || now() - over.since > kAnswersWithin;
 }
 
 // Behind a fence clients write nothing, whatever the group had taken before.
@@ -396,7 +391,7 @@ void KeyspaceGroups::look_who_owes() {
 
 // This node has started since.
 KeyspaceGroups::Over& KeyspaceGroups::open_again(Epoch epoch) {
-  over_.push_back({epoch, {}, now_.monotonic, !is_founding_group(epoch)});
+  over_.push_back({epoch, {}, now(), !is_founding_group(epoch)});
   if (is_founding_group(epoch)) {
     over_.back().group.engine = own_;
   } else {
@@ -421,13 +416,13 @@ void KeyspaceGroups::settle_orphans() {
     const auto orphans = orphans_.find(rule.epoch);
     if (orphans == orphans_.end()) continue;
     if (config_.cluster_version() >= ClusterVersion::k2) {
-      orphans->second.set_ttls(rule, now_.monotonic);
+      orphans->second.set_ttls(rule, now());
     }
     const auto over = std::ranges::find(over_, rule.proof.from, &Over::epoch);
     const bool tells = over != over_.end() && over->owes_log && !over->opens && has_answered(*over);
     if (tells && over->group.engine != nullptr && over->group.engine->busy()) continue;
-    if (tells && orphans->second.tell(rule, over->group.engine, earliest_wall(config_.clocks, now_),
-                                      over->report)) {
+    if (tells && orphans->second.tell(rule, over->group.engine,
+                                      earliest_wall(config_.clocks, table_.now()), over->report)) {
       ++orphan_slices_;
       if (config_.wants_turn) config_.wants_turn(kRests);
     }
@@ -462,8 +457,8 @@ bool KeyspaceGroups::may_stop() {
   // The entries that are still missing may end one of the groups.
   const bool is_behind = !groups_.empty() && log_.ready() && !log_.caught_up();
   if (!owes && !is_behind) return true;
-  if (!stop_progress_ || stop_progress_->mark != mark) stop_progress_ = {mark, now_.monotonic};
-  if (now_.monotonic - stop_progress_->at < (log_.ready() ? kNoProgress : kNoLeader)) return false;
+  if (!stop_progress_ || stop_progress_->mark != mark) stop_progress_ = {mark, now()};
+  if (now() - stop_progress_->at < (log_.ready() ? kNoProgress : kNoLeader)) return false;
   if (owes) {
     trace(Level::kWarn, "stopped_with_unreplicated_writes",
           config_.name + " stops before it has reported its orphans. Keep its data directory");

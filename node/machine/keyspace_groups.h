@@ -43,9 +43,7 @@ class KeyspaceGroups {
  public:
   // `config` is that of the default group. `table` must contain the CP group. All outlive this.
   KeyspaceGroups(const EngineConfig& config, GroupTable& table, Stores& stores, const Auth& users);
-  ~KeyspaceGroups();
 
-  void begin_turn(Now now);
   void tick();
   void end_turn();
 
@@ -101,6 +99,7 @@ class KeyspaceGroups {
   void look_after_members();
   void advance(const KeyspaceRule& rule, Group& group);
   void let_go();
+  Micros now() const { return table_.now().monotonic; }
 
   const EngineConfig& config_;
   cp::Engine& log_;
@@ -141,7 +140,6 @@ class KeyspaceGroups {
     Micros at;
   };
   std::optional<Progress> stop_progress_;
-  Now now_;
   bool stopping_ = false;
   std::shared_ptr<char> life_ = std::make_shared<char>();  // stores may be opened after us
 };

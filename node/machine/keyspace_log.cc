@@ -20,10 +20,10 @@ constexpr std::uint64_t kMemberTicks = 3;       // for members that came or went
 }  // namespace
 
 KeyspaceLog::KeyspaceLog(const EngineConfig& config, const Lifecycle& lifecycle, GroupTable& table,
-                         Stores& stores, std::function<void(Now)> begun)
+                         Stores& stores, std::function<void()> begun)
     : config_(config),
       lifecycle_(lifecycle),
-      own_(*table.default_group().ap()),
+      own_(*table.gossip()),
       stores_(stores),
       table_(table),
       begun_(std::move(begun)) {
@@ -31,9 +31,8 @@ KeyspaceLog::KeyspaceLog(const EngineConfig& config, const Lifecycle& lifecycle,
   is_read_ = !in_use_ && own_.members().was_told();
 }
 
-void KeyspaceLog::begin_turn(Now now) {
-  now_ = now;
-  if (!since_) since_ = now.monotonic;
+void KeyspaceLog::begin_turn() {
+  if (!since_) since_ = table_.now().monotonic;
 }
 
 void KeyspaceLog::tick() {
@@ -86,12 +85,13 @@ void KeyspaceLog::begin(std::unique_ptr<Store> store) {
   engine_ = table_.start(kRaftGroup, std::move(config), std::move(store)).cp();
   trace(Level::kInfo, "keyspace_log",
         config_.name + " joined the Raft group that manages keyspaces");
-  begun_(now_);
+  begun_();
 }
 
 void KeyspaceLog::look_whether_read() {
   const bool is_settled = own_.members().was_told() && lifecycle_.record().founding;
-  is_read_ = in_use_ ? knows_rules() : is_settled || now_.monotonic - *since_ >= kToldWithin;
+  is_read_ =
+      in_use_ ? knows_rules() : is_settled || table_.now().monotonic - *since_ >= kToldWithin;
 }
 
 // One that joined is named by the log behind all that was agreed on without it.

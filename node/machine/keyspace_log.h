@@ -33,7 +33,7 @@ class KeyspaceLog {
   // `config` is that of the default group. `begun` is told once there is an engine.
   // All outlive this.
   KeyspaceLog(const EngineConfig& config, const Lifecycle& lifecycle, GroupTable& table,
-              Stores& stores, std::function<void(Now)> begun);
+              Stores& stores, std::function<void()> begun);
 
   // It may have keyspaces, as far as this node has heard.
   bool in_use() const { return in_use_; }
@@ -48,7 +48,7 @@ class KeyspaceLog {
   // Of a change of members: why it would leave the log without a majority.
   std::optional<Refusal> refusal(const MemberChangeRequest& change) const;
 
-  void begin_turn(Now now);
+  void begin_turn();
   void tick();
   void end_turn();
   void stop() { stopping_ = true; }
@@ -69,7 +69,7 @@ class KeyspaceLog {
   ap::Engine& own_;
   Stores& stores_;
   GroupTable& table_;
-  std::function<void(Now)> begun_;
+  std::function<void()> begun_;
 
   bool has_log_ = false, in_use_ = false, stopping_ = false;
   bool saw_it_unused_ = false;    // so every keyspace was created with this node
@@ -77,7 +77,6 @@ class KeyspaceLog {
   std::optional<Micros> since_;   // the first turn
   cp::Engine* engine_ = nullptr;  // owned by the table
   InternalRequests requests_;     // for a change of members
-  Now now_;
   std::uint64_t ticks_ = 0;
   std::shared_ptr<char> life_ = std::make_shared<char>();  // the store may be opened after us
 };

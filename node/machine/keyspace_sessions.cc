@@ -48,12 +48,12 @@ void KeyspaceSessions::begin(SessionRequest wish, Groups groups, const Caller& c
   std::optional<ap::Token> after = ap::read_token(wish.after);
   if (!after) return answer(ap::no_token());
   // With outdated rules, a request for AP keys can turn out to read CP keys.
-  const cp::Engine* log = from_.log();
+  const cp::Engine* log = table_.log();
   const bool is_outdated = log != nullptr && after->known > log->keyspaces().last_epoch();
   if ((groups == Groups::kOfToken && !is_outdated) || mutants::cp_session_ignored) {
     after->cp_revision = {};
   }
-  const Micros until = now_ + std::min(wish.wait, kSessionWaitMax);
+  const Micros until = now() + std::min(wish.wait, kSessionWaitMax);
   advance({std::move(wish), groups, *std::move(after), caller, until, std::move(answer)});
 }
 
@@ -67,7 +67,7 @@ void KeyspaceSessions::submit_after(Request&& request, Mode mode, Answer answer)
       [this, wait, request = std::move(request), answer = std::move(answer)](Reply&& said) mutable {
         const auto* session = std::get_if<SessionResult>(&said.body);
         if (session == nullptr) return answer(std::move(said));
-        if (session->holds) return from_.submit(std::move(request), std::move(answer));
+        if (session->holds) return submit_(std::move(request), std::move(answer));
         answer(refused(Reason::kStale, "refused: " + config_.name +
                                            " did not catch up with the session token within " +
                                            seconds_text(wait) + ". Not applied. " + said.detail));
@@ -79,15 +79,14 @@ std::string KeyspaceSessions::advanced(const std::string& after, const Reply& re
   ap::Token token = ap::read_token(after).value_or(ap::Token());
   if (mutants::token_not_advanced) return ap::token_text(token);
   Epoch group = reply.epoch;
-  if (const cp::Engine* log = from_.log()) {
-    const std::vector<KeyspaceRule>& rules = log->keyspaces().rules().all();
-    const auto rule = std::ranges::find(rules, reply.epoch, &KeyspaceRule::epoch);
-    if (rule != rules.end() && rule->within) group = rule->within;
+  if (const cp::Engine* log = table_.log()) {
+    const KeyspaceRule* rule = table_.rule(reply.epoch);
+    if (rule != nullptr && rule->within) group = rule->within;
     token.known = std::max(token.known, log->keyspaces().last_epoch());
     if (reply.mode == Mode::kCp) token.cp_revision = std::max(token.cp_revision, log->revision());
     // The writes of a group that has ended are part of all later states.
     std::erase_if(token.seen, [&](const auto& part) {
-      return std::ranges::none_of(rules, [&](const KeyspaceRule& each) {
+      return std::ranges::none_of(table_.rules().all(), [&](const KeyspaceRule& each) {
         return each.epoch == part.first || each.proof.from == part.first;
       });
     });
@@ -98,8 +97,8 @@ std::string KeyspaceSessions::advanced(const std::string& after, const Reply& re
 
 // A node that is starting reads the rules from its own log, so even a request without a wait waits.
 bool KeyspaceSessions::can_advance(const ap::Token& after, Micros until) const {
-  const cp::Engine* log = from_.log();
-  return (log == nullptr || log->knows_keyspaces()) && (now_ >= until || lacking(after).empty());
+  const cp::Engine* log = table_.log();
+  return (log == nullptr || log->knows_keyspaces()) && (now() >= until || lacking(after).empty());
 }
 
 void KeyspaceSessions::wait(Asked asked) {
@@ -109,29 +108,31 @@ void KeyspaceSessions::wait(Asked asked) {
   };
   const Refusal timeout{Reason::kRecovering,
                         "refused: " + config_.name + " has not loaded the keyspace list yet."};
-  from_.waits.add({}, std::move(kept->answer), {is_over, kSessionWaitMax, timeout},
-                  [this, kept](Request&&, Answer answer) {
-                    kept->answer = std::move(answer);
-                    advance(std::move(*kept));
-                  });
+  waits_.add({}, std::move(kept->answer), {is_over, kSessionWaitMax, timeout},
+             [this, kept](Request&&, Answer answer) {
+               kept->answer = std::move(answer);
+               advance(std::move(*kept));
+             });
 }
 
 void KeyspaceSessions::advance(Asked asked) {
   if (!can_advance(asked.after, asked.until)) return wait(std::move(asked));
-  const cp::Engine* log = from_.log();
   std::string why_not = lacking(asked.after);
-  std::vector<Epoch> epochs = groups();
+  std::vector<Epoch> epochs;
+  for (const KeyspaceRule& rule : table_.rules().all()) {
+    if (rule.mode == Mode::kAp && !rule.within) epochs.push_back(rule.epoch);
+  }
   SessionResult all{.token = {}, .replicas = INT_MAX};
   if (asked.groups >= Groups::kOfToken) {
     std::erase_if(epochs, [&](Epoch epoch) { return !asked.after.seen.contains(epoch); });
   } else if (was_left_out()) {
     all.replicas = 1;
   } else if (epochs.empty()) {  // a majority has what the log acknowledges; of more nobody hears
-    all.replicas = static_cast<int>(log->raft().quorum());
-    asked.until = now_;
+    all.replicas = static_cast<int>(table_.log()->raft().quorum());
+    asked.until = now();
   }
   all.holds = why_not.empty() && asked.wish.replicas <= all.replicas;
-  asked.wish.wait = asked.until - now_;
+  asked.wish.wait = asked.until - now();
   Request question;
   question.body = asked.wish;
   question.caller = asked.caller;
@@ -140,7 +141,7 @@ void KeyspaceSessions::advance(Asked asked) {
   if (epochs.empty()) return finish(*round);
   for (const Epoch epoch : epochs) {
     question.epoch = epoch;
-    from_.submit(Request(question), [this, round](Reply&& reply) {
+    submit_(Request(question), [this, round](Reply&& reply) {
       round->take(reply);
       if (--round->open == 0) finish(*round);
     });
@@ -150,12 +151,10 @@ void KeyspaceSessions::advance(Asked asked) {
 void KeyspaceSessions::finish(Round& round) {
   // Before its time a group says no only if it is over; and who was left out tells the log soon.
   const bool rules_changed = round.refusal ? round.refusal->reason == Reason::kWrongEpoch
-                                           : !round.all.holds && now_ < round.asked.until;
+                                           : !round.all.holds && now() < round.asked.until;
   if (rules_changed) return wait(std::move(round.asked));
-  if (round.refusal) {
-    return round.asked.answer(refused(round.refusal->reason, std::move(round.refusal->detail)));
-  }
-  if (const cp::Engine* log = from_.log()) {
+  if (round.refusal) return round.asked.answer(refused(*std::move(round.refusal)));
+  if (const cp::Engine* log = table_.log()) {
     round.token.known = log->keyspaces().last_epoch();
     if (round.asked.groups == Groups::kAllAndCp) round.token.cp_revision = log->revision();
   }
@@ -166,30 +165,18 @@ void KeyspaceSessions::finish(Round& round) {
   round.asked.answer(std::move(reply));
 }
 
-std::vector<Epoch> KeyspaceSessions::groups() const {
-  const cp::Engine* log = from_.log();
-  if (log == nullptr) return {config_.epoch};
-  std::vector<Epoch> epochs;
-  for (const KeyspaceRule& rule : log->keyspaces().rules().all()) {
-    if (rule.mode == Mode::kAp && !rule.within) epochs.push_back(rule.epoch);
-  }
-  return epochs;
-}
-
 // And has yet to tell the log of writes that may be nowhere else.
 bool KeyspaceSessions::was_left_out() const {
-  const cp::Engine* log = from_.log();
-  const auto is_owed = [this](const KeyspaceRule& rule) {
+  return std::ranges::any_of(table_.rules().all(), [this](const KeyspaceRule& rule) {
     return rule.mode == Mode::kCp && std::ranges::count(rule.without, config_.self) > 0;
-  };
-  return log != nullptr && std::ranges::any_of(log->keyspaces().rules().all(), is_owed);
+  });
 }
 
 // Why the token cannot hold here, whatever the groups have, and the way out; empty: it can.
 std::string KeyspaceSessions::lacking(const ap::Token& token) const {
   constexpr const char* kBehind =
       "The node has not yet applied a keyspace change; retry later or use another node.";
-  const cp::Engine* log = from_.log();
+  const cp::Engine* log = table_.log();
   if (log == nullptr) return token.known > config_.epoch ? kBehind : "";
   const cp::Keyspaces& keyspaces = log->keyspaces();
   if (token.known > keyspaces.last_epoch()) return kBehind;

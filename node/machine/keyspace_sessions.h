@@ -10,31 +10,25 @@
 #pragma once
 
 #include <cstddef>
-#include <functional>
 #include <memory>
 #include <string>
 #include <utility>
-#include <vector>
 
 #include "ap/engine/engine.h"
 #include "ap/engine/sessions.h"
 #include "cp/engine/engine.h"
 #include "engine/engine.h"
+#include "node/machine/group_table.h"
 #include "node/machine/wait_queue.h"
 
 namespace capstan::node {
 
 class KeyspaceSessions {
  public:
-  // `log`: of the rules; null while a cluster of --mode=ap has none. `submit` gives a request that
-  // names an epoch to the group of that.
-  struct From {
-    std::function<const cp::Engine*()> log;
-    Submit submit;
-    WaitQueue& waits;
-  };
-  KeyspaceSessions(const EngineConfig& config, From from)
-      : config_(config), from_(std::move(from)) {}
+  // `submit` gives a request that names an epoch to the group of that.
+  KeyspaceSessions(const EngineConfig& config, const GroupTable& table, WaitQueue& waits,
+                   Submit submit)
+      : config_(config), table_(table), waits_(waits), submit_(std::move(submit)) {}
 
   // Answers as one group would that had the keys of all: the fewest replicas, the greatest age.
   //
@@ -51,8 +45,6 @@ class KeyspaceSessions {
   // and is null for CP keys.
   std::string advanced(const std::string& after, const Reply& reply,
                        const ap::Engine* replica) const;
-
-  void begin_turn(Now now) { now_ = now.monotonic; }
 
  private:
   enum class Groups : std::uint8_t { kAll, kAllAndCp, kOfToken, kOfTokenAndCp };
@@ -71,13 +63,14 @@ class KeyspaceSessions {
   void wait(Asked asked);
   void advance(Asked asked);
   void finish(Round& round);
-  std::vector<Epoch> groups() const;
+  Micros now() const { return table_.now().monotonic; }
   bool was_left_out() const;
   std::string lacking(const ap::Token& token) const;
 
   const EngineConfig& config_;
-  From from_;
-  Micros now_ = 0;
+  const GroupTable& table_;
+  WaitQueue& waits_;
+  Submit submit_;
 };
 
 }  // namespace capstan::node

@@ -22,7 +22,7 @@ bool is_recovering(const cp::Raft& raft) {
 }
 
 ap::LogFounder::Stage log_stage(const GroupTable& groups) {
-  const ap::Engine* gossip = groups.default_group().ap();
+  const ap::Engine* gossip = groups.gossip();
   return gossip != nullptr ? gossip->members().group().log_founder().stage
                            : ap::LogFounder::Stage::kInUse;
 }
@@ -127,8 +127,8 @@ void LifecycleDriver::step(Now now) {
   set_gates();
   if (out.founded) hooks_.founded();
   for (PeerGreeting& peer : out.introduce) {
-    groups_.default_group().ap()->follow(
-        {Member{peer.member, std::move(peer.name), std::move(peer.address)}}, {});
+    groups_.gossip()->follow({Member{peer.member, std::move(peer.name), std::move(peer.address)}},
+                             {});
   }
   for (const auto& [to, notice] : out.notices) {
     sender_.send(to, LifecycleMessage{encode_lifecycle(notice)});
@@ -136,23 +136,18 @@ void LifecycleDriver::step(Now now) {
 }
 
 void LifecycleDriver::check_log(Now now) {
-  const cp::Engine* engine = log();
+  const cp::Engine* engine = groups_.log();
   if (engine == nullptr || recovery_target_ || mutants::rollback_noticed_late) return;
   if (engine->raft().standing() == cp::Standing::kImpaired) step(now);
 }
 
-const cp::Engine* LifecycleDriver::log() const {
-  const ReplicationGroup* group = groups_.find(kRaftGroup);
-  return group != nullptr ? group->cp() : nullptr;
-}
-
 void LifecycleDriver::follow_members() {
-  const ap::Engine* gossip = groups_.default_group().ap();
+  const ap::Engine* gossip = groups_.gossip();
   const std::uint64_t version =
-      gossip != nullptr ? gossip->members().version() : log()->members_version();
+      gossip != nullptr ? gossip->members().version() : groups_.log()->members_version();
   if (std::exchange(members_version_, version) == version) return;
   lifecycle_.set_members(gossip != nullptr ? members_of_gossip(gossip->members())
-                                           : members_of_log(*log()));
+                                           : members_of_log(*groups_.log()));
 }
 
 void LifecycleDriver::follow_log(Micros now) {
@@ -161,7 +156,7 @@ void LifecycleDriver::follow_log(Micros now) {
   } else if (!log_sealed_at_) {
     log_sealed_at_ = now;
   }
-  const cp::Engine* engine = log();
+  const cp::Engine* engine = groups_.log();
   if (engine != nullptr && is_recovering(engine->raft())) {
     recovery_target_ = engine->raft().commit();
   } else if (recovery_target_ && engine->applied() >= *recovery_target_) {
@@ -180,7 +175,7 @@ bool LifecycleDriver::awaits_new_log(Micros now) const {
   if (!lifecycle_.record().new_disk || log_stage(groups_) != ap::LogFounder::Stage::kSealed) {
     return false;
   }
-  const cp::Engine* engine = log();
+  const cp::Engine* engine = groups_.log();
   if (engine != nullptr && engine->raft().standing() == cp::Standing::kNormal) return false;
   return (engine != nullptr && engine->raft().leader()) ||
          now - log_sealed_at_.value_or(now) < kNewLogLeaderWait;
@@ -188,14 +183,14 @@ bool LifecycleDriver::awaits_new_log(Micros now) const {
 
 NodeFacts::Standing LifecycleDriver::standing() const {
   using enum NodeFacts::Standing;
-  if (const ap::Engine* gossip = groups_.default_group().ap()) {
+  if (const ap::Engine* gossip = groups_.gossip()) {
     const ap::Standing own = gossip->members().standing();
     if (own == ap::Standing::kRemoved) return kRemoved;
     if (own == ap::Standing::kLeaving) return kLeaving;
     if (own == ap::Standing::kJoining) return kJoining;
     return gossip->filling() ? kRecovering : kMember;
   }
-  const cp::Engine& engine = *log();
+  const cp::Engine& engine = *groups_.log();
   const cp::Raft& raft = engine.raft();
   if (engine.removed()) return kRemoved;
   if (raft.standing() == cp::Standing::kFresh && !raft.is_fresh_from_backup()) return kEmpty;
@@ -208,7 +203,7 @@ NodeFacts::Standing LifecycleDriver::standing() const {
 NodeFacts LifecycleDriver::facts(Now now) const {
   NodeFacts facts{.now = now, .standing = standing()};
   facts.available = groups_.default_group().engine->ready();
-  if (const cp::Engine* engine = log()) {
+  if (const cp::Engine* engine = groups_.log()) {
     const cp::HardState& hard = engine->raft().hard_state();
     // The CP keyspaces of an AP cluster need no quorum, and hold nothing until they are in use.
     const bool matters = log_stage(groups_) == ap::LogFounder::Stage::kInUse;

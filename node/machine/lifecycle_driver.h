@@ -54,7 +54,6 @@ class LifecycleDriver {
   bool log_is_current() const { return log_is_current_; }
 
  private:
-  const cp::Engine* log() const;
   NodeFacts::Standing standing() const;
   void follow_members();
   void follow_log(Micros now);

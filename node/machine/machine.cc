@@ -26,7 +26,6 @@ Machine::Machine(const MachineConfig& config, Base& base, Disk& disk, PeerSender
 Machine::Machine(MachineConfig config, std::unique_ptr<Store> store, PeerSender& sender,
                  Stores* stores)
     : config_(std::move(config)),
-      rules_(config_.mode, config_.engine.epoch),
       negotiator_(config_.engine.self, config_.versions),
       groups_(sender, {config_.engine.quota_bytes, config_.ap_quota_bytes}),
       stores_(stores) {
@@ -34,19 +33,21 @@ Machine::Machine(MachineConfig config, std::unique_ptr<Store> store, PeerSender&
   config_.engine.cluster_version = [this] { return config_.versions.active; };
   config_.engine.memtables = std::make_shared<MemtableUsage>();
   config_.engine.tokens = Tokens::of(config_.engine);
-  KeyspaceSessions::From from{[this] { return log(); }, resubmit(), waits_};
-  sessions_ = std::make_unique<KeyspaceSessions>(config_.engine, std::move(from));
+  sessions_ = std::make_unique<KeyspaceSessions>(config_.engine, groups_, waits_, resubmit());
   start_lifecycle(std::move(store), sender);
-  access_ = std::make_unique<AccessGate>(config_.engine, groups_.default_group(),
-                                         std::exchange(config_.access, {}));
-  access_->find_leases_in([this] { return groups_.find(rules().own().group()); });
+  access_ =
+      std::make_unique<AccessGate>(config_.engine, groups_, std::exchange(config_.access, {}));
   negotiate_version();
   if (stores_ == nullptr) return;
+  const auto begin_keyspaces = [this] {
+    keyspaces_ =
+        std::make_unique<KeyspaceGroups>(config_.engine, groups_, *stores_, access_->rules());
+  };
   if (config_.mode == Mode::kCp) {
-    begin_keyspaces({});
+    begin_keyspaces();
   } else {
     keyspace_log_ = std::make_unique<KeyspaceLog>(config_.engine, lifecycle(), groups_, *stores_,
-                                                  [this](Now now) { begin_keyspaces(now); });
+                                                  begin_keyspaces);
   }
 }
 
@@ -92,48 +93,27 @@ bool Machine::knows_keyspaces() const { return !keyspace_log_ || keyspace_log_->
 
 bool Machine::lacks_keyspaces() const { return !knows_keyspaces() && keyspace_log_->in_use(); }
 
-void Machine::begin_keyspaces(Now now) {
-  keyspaces_ =
-      std::make_unique<KeyspaceGroups>(config_.engine, groups_, *stores_, access_->rules());
-  keyspaces_->begin_turn(now);
-}
-
-cp::Engine* Machine::log() const {
-  const ReplicationGroup* group = groups_.find(kRaftGroup);
-  return group != nullptr ? group->cp() : nullptr;
-}
-
 NodeId Machine::log_disk() const {
   if (const ReplicationGroup* group = groups_.find(kRaftGroup)) return group->store->node;
   return keyspace_log_ ? NodeId{} : config_.engine.node;
 }
 
-MemberEngines Machine::member_engines() const {
-  return {[this] { return log(); }, [this] { return ap_engine(); },
-          [this](Epoch epoch) { return ap_engine(epoch); }};
-}
-
 Machine::~Machine() = default;
 
 void Machine::begin_turn(Now now) {
-  now_ = now;
-  access_->begin_turn(now);
   waits_.begin_turn(now);
-  sessions_->begin_turn(now);
-  removals_.begin_turn(now);
   groups_.begin_turn(now);
-  backups_.begin_turn(now);
-  if (keyspace_log_) keyspace_log_->begin_turn(now);
-  if (keyspaces_) keyspaces_->begin_turn(now);
+  backups_.begin_turn();
+  if (keyspace_log_) keyspace_log_->begin_turn();
 }
 void Machine::tick() {
   if (!stopping_) {
-    handover_.tick();
+    if (keyspaces_) handover_.tick(*keyspaces_);
     removals_.tick();
     address_update_.tick();
   }
   groups_.tick();
-  lifecycle_->step(now_);
+  lifecycle_->step(now());
   negotiate_version();
   access_->tick();
   warn_of_open_peer_port();
@@ -143,7 +123,7 @@ void Machine::tick() {
   stop_groups();
 }
 void Machine::end_turn() {
-  if (lifecycle().has_news()) lifecycle_->step(now_);
+  if (lifecycle().has_news()) lifecycle_->step(now());
   // The CP keyspaces of an AP cluster must see this turn's changes before they notify watchers.
   if (config_.mode == Mode::kAp) access_->follow();
   groups_.end_turn(Mode::kCp);
@@ -218,11 +198,6 @@ std::unique_ptr<BackupStream> Machine::backup(Caller caller, std::function<void(
   return backups_.open(caller, std::move(ready), format);
 }
 
-const KeyspaceRules& Machine::rules() const {
-  const cp::Engine* agreed = log();
-  return agreed != nullptr ? agreed->keyspaces().rules() : rules_;
-}
-
 std::shared_ptr<const Catalog> Machine::catalog() const {
   const Auth& users = access_->rules();
   const cp::Engine* raft = log();
@@ -250,8 +225,8 @@ Engine* Machine::default_keyspace_engine() const {
 
 Engine* Machine::engine_of(Epoch epoch) const {
   if (ap::Engine* group = ap_engine(epoch)) return group;
-  const auto rule = std::ranges::find(rules().all(), epoch, &KeyspaceRule::epoch);
-  return rule != rules().all().end() && rule->mode == Mode::kCp ? log() : nullptr;
+  const KeyspaceRule* rule = groups_.rule(epoch);
+  return rule != nullptr && rule->mode == Mode::kCp ? log() : nullptr;
 }
 
 void Machine::receive(MemberId from, PeerMessage message) {
@@ -260,7 +235,7 @@ void Machine::receive(MemberId from, PeerMessage message) {
   }
   const bool is_raft = std::holds_alternative<cp::Message>(message);
   groups_.receive(from, std::move(message));
-  if (is_raft) lifecycle_->check_log(now_);
+  if (is_raft) lifecycle_->check_log(now());
 }
 
 // Keys that come together are mostly of one keyspace.
@@ -339,7 +314,7 @@ StatusResult Machine::describe(const KeyspaceRule& rule) const {
   const bool own = rule.group() == rules().own().group();
   const Engine* engine = own ? default_keyspace_engine() : engine_of(rule.epoch);
   if (engine != nullptr) engine->describe(status);
-  lifecycle().describe(lifecycle_->facts(now_), status.lifecycle);
+  lifecycle().describe(lifecycle_->facts(now()), status.lifecycle);
   if (const auto& why = lifecycle().refusal()) status.errors.push_back(why->detail);
   if (!status.lifecycle.data_loss.empty()) status.errors.push_back(status.lifecycle.data_loss);
   if (!own) return status;

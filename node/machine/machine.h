@@ -99,7 +99,7 @@ class Machine {
     return lifecycle_->admit(peer, link, now);
   }
   void peer_refused(MemberId peer, bool same_cluster, std::string reason) {
-    lifecycle_->lifecycle().refused(peer, same_cluster, std::move(reason), now_.monotonic);
+    lifecycle_->lifecycle().refused(peer, same_cluster, std::move(reason), now().monotonic);
   }
   void peer_connected(const PeerGreeting& peer);
   // For a driver without handshakes.
@@ -107,7 +107,7 @@ class Machine {
   void peer_disconnected(MemberId peer);
   void peer_versions(MemberId peer, NodeVersions versions);
   void peer_clock(MemberId peer, ClockOffsets::Estimate measured) {
-    clocks_.record(peer, measured.offset, now_, measured.error);
+    clocks_.record(peer, measured.offset, now(), measured.error);
   }
   void end_turn();
 
@@ -147,17 +147,17 @@ class Machine {
   const Lifecycle& lifecycle() const { return lifecycle_->lifecycle(); }
   StatusResult describe() const;
   // A node is ready if another node may be stopped. The server adds the state of the disks.
-  Lifecycle::Assessment assess() const { return lifecycle().assess(lifecycle_->facts(now_)); }
+  Lifecycle::Assessment assess() const { return lifecycle().assess(lifecycle_->facts(now())); }
   bool ready() const { return assess().ready(); }
   // The default keyspace accepts writes on this node.
   bool can_commit() const;
   std::size_t pending() const { return pending_.size(); }
   Mode mode() const { return config_.mode; }
-  const KeyspaceRules& rules() const;
+  const KeyspaceRules& rules() const { return groups_.rules(); }
   const MachineConfig& config() const { return config_; }
   const GroupTable& groups() const { return groups_; }
   const ClockOffsets& clocks() const { return clocks_; }
-  Now now() const { return now_; }
+  const Now& now() const { return groups_.now(); }
   NodeVersions versions() const { return negotiator_.versions(); }
   void set_quotas(Quotas quotas) { groups_.set_quotas(quotas); }
 
@@ -169,12 +169,12 @@ class Machine {
   // The cluster is known to have keyspaces, but this node has not loaded them.
   bool lacks_keyspaces() const;
   // The log that keyspaces are agreed on in; null: there is none.
-  cp::Engine* log() const;
+  cp::Engine* log() const { return groups_.log(); }
   NodeId log_disk() const;  // in the ids of the writes that this node puts there
 
   // The engine of this mode, for the simulator's oracles; null for the other.
   cp::Engine* cp_engine() const { return groups_.default_group().cp(); }
-  ap::Engine* ap_engine() const { return groups_.default_group().ap(); }
+  ap::Engine* ap_engine() const { return groups_.gossip(); }
   // That of an AP keyspace, by its epoch; null: there is none here, or not yet.
   ap::Engine* ap_engine(Epoch epoch) const;
 
@@ -185,7 +185,6 @@ class Machine {
   void negotiate_version();
   void stop_groups();
   std::optional<Refusal> lifecycle_refusal(const RequestBody& body) const;
-  MemberEngines member_engines() const;
 
   void warn_of_open_peer_port();
   std::shared_ptr<const Catalog> catalog() const;
@@ -212,16 +211,13 @@ class Machine {
   bool is_own(const KeyspaceRule& rule) const { return rule.group() == groups_.default_group().id; }
   // Serves the default keyspace. Null while its store is not open.
   Engine* default_keyspace_engine() const;
-  void begin_keyspaces(Now now);
   ap::Engine* group_of(const KeyspaceRule& rule) const;  // null: none holds its keys here
   Engine* engine_of(Epoch epoch) const;
   StatusResult describe(const KeyspaceRule& rule) const;
 
   MachineConfig config_;
-  KeyspaceRules rules_;  // until there is a log
   VersionNegotiator negotiator_;
   ClockOffsets clocks_{config_.max_clock_offset};
-  Now now_;
   GroupTable groups_;
   std::unique_ptr<LifecycleDriver> lifecycle_;
   std::unique_ptr<AccessGate> access_;
@@ -231,9 +227,9 @@ class Machine {
   std::unique_ptr<KeyspaceGroups> keyspaces_;
   std::unique_ptr<KeyspaceSessions> sessions_;
   BackupService backups_{config_.engine, groups_};
-  Handover handover_{config_.engine, member_engines()};
-  MemberRemovals removals_{config_.engine, member_engines()};
-  AddressUpdate address_update_{config_.engine, member_engines(), config_.new_address};
+  Handover handover_{config_.engine, groups_};
+  MemberRemovals removals_{config_.engine, groups_};
+  AddressUpdate address_update_{config_.engine, groups_, config_.new_address};
   PendingRequests pending_{config_.engine, {kPendingRequestsMax, config_.pending_bytes_max}};
   RequestLevels levels_{config_.consistency, config_.consistency_mode.value_or(config_.mode)};
   WaitQueue waits_{config_.engine.name};

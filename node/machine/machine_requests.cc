@@ -96,7 +96,7 @@ Sequencing Machine::start(Request&& request, Answer answer, RequestObserver* obs
   auto [rule, misrouted] = route(*snapshot, request);
   const RequestBody& body = request.body;
   const RequestSample sample{traits_of(body).metric, is_write(body),
-                             std::holds_alternative<LeaseGrantRequest>(body), now_.monotonic};
+                             std::holds_alternative<LeaseGrantRequest>(body), now().monotonic};
   if (observer != nullptr) observer->begin(sample);
   request.levels = levels_.of(request, rule, snapshot->rules());
   std::unique_ptr<Call> owned(
@@ -289,7 +289,7 @@ void Machine::complete(std::unique_ptr<Call> call, Reply&& reply) {
   if (call->follows_rules && reply.reason == Reason::kWrongEpoch) reply = switched_meanwhile();
   if (call->writes_keyspace && !reply.epoch && reply.reason == Reason::kLeaseNotFound)
     reply = foreign_lease();
-  pending_.complete(call->ticket, reply, now_.monotonic, rules());
+  pending_.complete(call->ticket, reply, now().monotonic, rules());
   if (call->session && (reply.outcome == Outcome::kOk || reply.outcome == Outcome::kOkLocal)) {
     const ap::Engine* replica = keyspaces_ ? keyspaces_->find_any(reply.epoch) : ap_engine();
     reply.session = shared_bytes(
@@ -336,12 +336,12 @@ void Machine::run_batch(Caller&& caller, Epoch epoch, CommandBatch& batch,
   }
   const Consistency levels = levels_.of(batch.consistency(), rule);
   if (ap::needs_peers(levels.read) || ap::needs_peers(levels.write)) return;
-  Who who = config_.engine.tokens->principal_of(snapshot->users(), caller, now_);
+  Who who = config_.engine.tokens->principal_of(snapshot->users(), caller, now());
   if (!who) return;
   const CommandCheck checks(*snapshot, rule, *std::move(who), config_.engine.input_limits);
   ap::BatchRun run(*replica, caller);
   BatchTickets tickets(pending_,
-                       {{.began = now_.monotonic}, observer, rule.mode, rule.epoch, levels});
+                       {{.began = now().monotonic}, observer, rule.mode, rule.epoch, levels});
   for (; command != nullptr; command = batch.next()) {
     const BorrowedCommand current = *command;
     const std::optional<std::size_t> bytes = checks.accept(current, batch_command_);
@@ -352,12 +352,12 @@ void Machine::run_batch(Caller&& caller, Epoch epoch, CommandBatch& batch,
   }
   if (!tickets.begin(rule)) return;
   Reply reply = run.reply();
-  tickets.complete(false, reply, now_.monotonic, rules());
+  tickets.complete(false, reply, now().monotonic, rules());
   Answer answer = batch.finish(reply);
   if (!answer) return;
   const auto pin = is_own(rule) ? nullptr : keyspaces_->pin(rule.epoch);
   run.commit([this, tickets, pin, answer = std::move(answer)](Reply&& outcome) mutable {
-    tickets.complete(true, outcome, now_.monotonic, rules());
+    tickets.complete(true, outcome, now().monotonic, rules());
     answer(std::move(outcome));
   });
 }

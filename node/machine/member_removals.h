@@ -12,21 +12,19 @@
 #include <memory>
 #include <optional>
 #include <string>
-#include <utility>
 #include <vector>
 
 #include "engine/engine.h"
-#include "node/machine/member_engines.h"
+#include "node/machine/group_table.h"
 
 namespace capstan::node {
 
 class MemberRemovals {
  public:
-  // `config` must outlive this object.
-  MemberRemovals(const EngineConfig& config, MemberEngines engines)
-      : config_(config), engines_(std::move(engines)) {}
+  // The references must outlive this object.
+  MemberRemovals(const EngineConfig& config, const GroupTable& groups)
+      : config_(config), groups_(groups) {}
 
-  void begin_turn(Now now) { now_ = now.monotonic; }
   // `request` must be a removal.
   void submit(Request&& request, Answer answer);
   void tick();
@@ -43,11 +41,12 @@ class MemberRemovals {
   void propose(const std::shared_ptr<Removal>& removal);
   bool has_responded(const Removal& removal) const;
   Reply completed(Removal& removal) const;
+  const ReplicationGroup& cluster() const { return groups_.default_group(); }
+  Micros now() const { return groups_.now().monotonic; }
 
   const EngineConfig& config_;
-  MemberEngines engines_;
+  const GroupTable& groups_;
   std::optional<std::string> warning_;
-  Micros now_ = 0;
   std::vector<std::shared_ptr<Removal>> removals_;
 };
 

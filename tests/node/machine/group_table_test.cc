@@ -63,6 +63,24 @@ TEST_CASE_FIXTURE(ThreeGroups, "group table: one peer can rebuild an AP replica 
   CHECK_FALSE(table.find(kRaftGroup)->replicated());
 }
 
+TEST_CASE_FIXTURE(ThreeGroups, "group table: groups of both modes report their members") {
+  for (const ReplicationGroup& group : table.all()) {
+    CHECK(group.members().size() == 2);
+    CHECK(group.member(peer).has_value());
+    CHECK_FALSE(group.member(MemberId{3}).has_value());
+    CHECK_FALSE(group.is_leaving(peer));
+    CHECK_FALSE(group.was_removed(peer));
+  }
+}
+
+TEST_CASE_FIXTURE(ThreeGroups, "group table: it supplies the rules and the time of the turn") {
+  CHECK(&table.rules() == &table.log()->keyspaces().rules());
+  CHECK(table.rule(Epoch{1}) == &table.rules().own());
+  CHECK(table.rule(Epoch{5}) == nullptr);
+  run(kTick);
+  CHECK(table.now().monotonic == kSecond);
+}
+
 TEST_CASE_FIXTURE(ThreeGroups, "group table: only a retired group is erased") {
   table.erase(GroupId{5});
   CHECK(table.find(GroupId{5}) != nullptr);
