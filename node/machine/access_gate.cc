@@ -64,9 +64,9 @@ void AccessGate::follow() {
 
 void AccessGate::follow_log() {
   const Auth& stored = log_->auth();
-  const bool confirmed = *barrier_ == Barrier::kPassed;
+  const bool confirmed = barrier_.succeeded();
   if (confirmed) {
-    *barrier_ = Barrier::kIdle;
+    barrier_ = {};
     has_local_logins_ = false;
   }
   if (!known_) {
@@ -102,11 +102,8 @@ void AccessGate::save() {
 
 void AccessGate::tick() {
   const bool needs_barrier = !store_is_current() || has_local_logins_;
-  if (needs_barrier && *barrier_ == Barrier::kIdle && log_->raft().leader()) {
-    *barrier_ = Barrier::kPending;
-    log_->submit(internal_request(AuthRequest{}), [barrier = barrier_](const Reply& reply) {
-      *barrier = reply.outcome == Outcome::kOk ? Barrier::kPassed : Barrier::kIdle;
-    });
+  if (needs_barrier && !barrier_.waits() && !barrier_.succeeded() && log_->raft().leader()) {
+    barrier_.submit(*log_, AuthRequest{});
   }
 }
 

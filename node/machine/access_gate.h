@@ -7,11 +7,9 @@
 #pragma once
 
 #include <functional>
-#include <memory>
 #include <optional>
 #include <string>
 #include <utility>
-#include <vector>
 
 #include "core/util/random.h"
 #include "cp/state/auth_snapshot.h"
@@ -62,8 +60,6 @@ class AccessGate {
   std::string token_for_certificate(const std::string& name) const;
 
  private:
-  enum class Barrier : std::uint8_t { kIdle, kPending, kPassed };
-
   std::optional<Refusal> refusal(Target target, const Request& request);
   Refusal unconfirmed_refusal() const;
   bool is_unconfirmed() const;
@@ -89,7 +85,7 @@ class AccessGate {
   bool lost_data_ = false;  // or never had any, in an existing cluster
   bool has_local_logins_ = false;  // since the last barrier
   // A linearizable read, which proves that the store is current.
-  std::shared_ptr<Barrier> barrier_ = std::make_shared<Barrier>();
+  InternalRequests barrier_;
 
   std::optional<std::pair<std::uint64_t, int>> saved_version_;
   std::optional<std::string> saved_;

@@ -95,8 +95,6 @@ class BackupService::Stream final : public BackupStream {
   }
 
  private:
-  enum class Barrier : std::uint8_t { kIdle, kPending, kPassed };
-
   void release() {
     encoder_.reset();
     if (std::exchange(queued_, false)) std::erase(service_.queue_, this);
@@ -120,17 +118,12 @@ class BackupService::Stream final : public BackupStream {
 
   // After a linearizable read, the node has applied every entry that was committed before it.
   bool passed_read_barrier() {
-    const ReplicationGroup* group = service_.groups_.find(kRaftGroup);
-    if (group == nullptr || group->cp()->is_witness()) return true;
-    if (*barrier_ == Barrier::kIdle) {
-      *barrier_ = Barrier::kPending;
-      Request read =
-          internal_request(AlarmRequest{.action = AlarmRequest::Action::kList, .member = {}});
-      group->engine->submit(std::move(read), [barrier = barrier_](const Reply& reply) {
-        *barrier = reply.outcome == Outcome::kOk ? Barrier::kPassed : Barrier::kIdle;
-      });
+    cp::Engine* log = service_.groups_.log();
+    if (log == nullptr || log->is_witness()) return true;
+    if (!barrier_.waits() && !barrier_.succeeded()) {
+      barrier_.submit(*log, AlarmRequest{.action = AlarmRequest::Action::kList, .member = {}});
     }
-    return *barrier_ == Barrier::kPassed;
+    return barrier_.succeeded();
   }
 
   // Returns a warning for each reason why other members may hold earlier writes.
@@ -209,7 +202,7 @@ class BackupService::Stream final : public BackupStream {
     if (log != nullptr && !log->cp()->is_witness()) {
       const Index recovered = std::min(service_.recovered_index_.value_or(Index{UINT64_MAX}),
                                        log->cp()->raft().log().last_index());
-      if (*barrier_ != Barrier::kPassed && log->cp()->applied() < recovered) {
+      if (!barrier_.succeeded() && log->cp()->applied() < recovered) {
         return not_ready("has restarted and needs a quorum to apply its Raft log");
       }
       snapshot.describe(service_.groups_.rules());
@@ -261,7 +254,7 @@ class BackupService::Stream final : public BackupStream {
   bool queued_ = false, prepared_ = false;
   std::optional<Micros> waiting_since_;
   Micros next_attempt_ = 0;
-  std::shared_ptr<Barrier> barrier_ = std::make_shared<Barrier>(Barrier::kIdle);
+  InternalRequests barrier_;
   std::map<std::pair<GroupId, std::string>, VersionVector> targets_;  // by group and peer
   std::unique_ptr<BackupWriter> encoder_;
   std::optional<Refusal> refusal_;

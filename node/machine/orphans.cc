@@ -30,15 +30,11 @@ bool Orphans::tell(const KeyspaceRule& rule, const ap::Engine* copy, Micros wall
 void Orphans::set_ttls(const KeyspaceRule& rule, Micros monotonic) {
   constexpr std::size_t kTtlsAtOnce = 1000;
   constexpr Micros kRetryInterval = 100 * kMillisecond;
-  if (ttls_->open > 0) return;
-  if (std::exchange(ttls_->refused, false)) retry_ttls_at_ = monotonic + kRetryInterval;
+  if (ttls_.waits()) return;
+  if (ttls_.take_refused()) retry_ttls_at_ = monotonic + kRetryInterval;
   if (monotonic < retry_ttls_at_) return;
   for (TxnRequest& txn : log_.keyspaces().orphan_expiry().transactions(rule, kTtlsAtOnce)) {
-    ++ttls_->open;
-    log_.submit(internal_request(std::move(txn)), [ttls = ttls_](const Reply& reply) {
-      --ttls->open;
-      ttls->refused = ttls->refused || reply.outcome != Outcome::kOk;
-    });
+    ttls_.submit(log_, std::move(txn));
   }
 }
 

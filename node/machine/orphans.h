@@ -47,12 +47,7 @@ class Orphans {
   std::optional<OrphanReport> report_;
   Micros retry_ttls_at_ = 0;
   Epoch nothing_left_;  // leader: of this keyspace there are no outlines
-  InternalRequests steps_;
-  struct Submitted {
-    int open = 0;
-    bool refused = false;
-  };
-  std::shared_ptr<Submitted> ttls_ = std::make_shared<Submitted>();  // replies may come late
+  InternalRequests steps_, ttls_;
 };
 
 }  // namespace capstan::node

@@ -28,18 +28,20 @@ class InternalRequests {
     engine.submit(internal_request(std::move(body)),
                   [state = state_, done = std::move(done)](const Reply& reply) {
                     --state->open;
-                    state->refused = state->refused || reply.outcome != Outcome::kOk;
-                    if (done) done(reply.outcome == Outcome::kOk);
+                    state->succeeded = reply.outcome == Outcome::kOk;
+                    state->refused = state->refused || !state->succeeded;
+                    if (done) done(state->succeeded);
                   });
   }
   bool waits() const { return state_->open > 0; }
+  bool succeeded() const { return state_->succeeded; }  // the request that was answered last
   // Whether a request has failed or had an unknown outcome since the last call.
   bool take_refused() { return std::exchange(state_->refused, false); }
 
  private:
   struct State {
     int open = 0;
-    bool refused = false;
+    bool refused = false, succeeded = false;
   };
   std::shared_ptr<State> state_ = std::make_shared<State>();
 };
