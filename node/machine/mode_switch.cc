@@ -175,12 +175,17 @@ struct ModeSwitch::Batch {
   std::int64_t deadline_min = 0;  // cluster version 1 has no negative deadlines
   std::size_t seen = 0, bytes = 0;
   std::string_view in_the_way = {};
+  std::optional<std::string> next = {};  // the first row that did not fit
 
   static std::size_t size(const ap::Engine::Row& row) {
     return row.name.size() + row.value.size() + 8;
   }
   bool is_full(const ap::Engine::Row& row) const {
     return seen == kSeenAtOnce || (bytes > 0 && bytes + size(row) > kBatchBytes);
+  }
+  bool has_room_for(ByteView name) {
+    if (++seen > kSeenAtOnce || bytes > kBatchBytes) next = name;
+    return !next;
   }
   void add(const ap::Engine::Row& row, const std::optional<std::string>& there) {
     ++seen;
@@ -228,14 +233,8 @@ bool ModeSwitch::carry(const KeyspaceRule& rule) {
       .dropped = carried_.dropped,
       .deadline_min = log_.mvcc().clock().absolute() ? -kNever : 0};
   const bool only_changes = carried_.stage == Carried::Stage::kChanges;
-  if (carried_.stage == Carried::Stage::kRows) {
-    add_rows(batch, rule);
-  } else if (carried_.stage == Carried::Stage::kGaps) {
-    add_gaps(batch, rule);
-  } else if (carried_.stage == Carried::Stage::kOutlines) {
-    add_outlines(batch, rule);
-  } else if (carried_.stage == Carried::Stage::kExpiries) {
-    add_expiry_outlines(batch);
+  if (!only_changes) {
+    scan(batch, rule);
   } else {
     for (const std::string& row : engine_->take_changed()) {
       if (log_.keyspaces().is_of(rule, row)) carried_.changed.insert(row);
@@ -257,70 +256,52 @@ bool ModeSwitch::carry(const KeyspaceRule& rule) {
 }
 
 void ModeSwitch::add_rows(Batch& batch, const KeyspaceRule& rule) {
-  bool more = false;
-  const std::string from = std::exchange(carried_.next, {});
+  const std::string& from = carried_.next;
   for (const cp::Keyspaces::Area& area : log_.keyspaces().areas_of(rule)) {
-    if (more || !batch.in_the_way.empty() || area.to <= from) continue;
+    if (batch.next || !batch.in_the_way.empty() || area.to <= from) continue;
     engine_->each_row(std::max(area.from, from), area.to, [&](const ap::Engine::Row& row) {
-      more = batch.is_full(row);
-      if (more) {
-        carried_.next = row.name;
+      if (batch.is_full(row)) {
+        batch.next = row.name;
       } else {
         batch.add(row, log_.keyspaces().row(std::string(row.name)));
       }
-      return !more && batch.in_the_way.empty();
+      return !batch.next && batch.in_the_way.empty();
     });
   }
-  if (!more) carried_.stage = Carried::Stage::kGaps;
 }
 
-void ModeSwitch::add_gaps(Batch& batch, const KeyspaceRule& rule) {
-  bool more = false;
-  const std::string from = std::exchange(carried_.next, {});
-  log_.keyspaces().each_row(rule, from, [&](const std::string& name, const std::string&) {
-    more = ++batch.seen > kSeenAtOnce || batch.bytes > kBatchBytes;
-    if (more) {
-      carried_.next = name;
-    } else if (!engine_->find_row(name, [](const ap::Engine::Row&) {})) {
-      batch.remove(name);
-    }
-    return !more;
-  });
-  if (!more) carried_.stage = Carried::Stage::kOutlines;
-}
-
-void ModeSwitch::add_outlines(Batch& batch, const KeyspaceRule& rule) {
-  bool more = false;
-  if (!rule.without.empty()) {
-    engine_->each_outline(std::exchange(carried_.next, {}), rule.without,
-                          [&](ByteView name, std::string outline) {
-                            more = ++batch.seen > kSeenAtOnce || batch.bytes > kBatchBytes;
-                            if (more) {
-                              carried_.next = name;
-                            } else {
-                              batch.add_outline(name, std::move(outline));
-                            }
-                            return !more && batch.in_the_way.empty();
-                          });
+// Continues the current stage until the batch is full. The next stage begins with the next batch.
+void ModeSwitch::scan(Batch& batch, const KeyspaceRule& rule) {
+  using enum Carried::Stage;
+  const std::string& from = carried_.next;
+  Carried::Stage following = kChanges;
+  if (carried_.stage == kRows) {
+    following = kGaps;
+    add_rows(batch, rule);
+  } else if (carried_.stage == kGaps) {
+    following = kOutlines;
+    log_.keyspaces().each_row(rule, from, [&](const std::string& name, const std::string&) {
+      if (!batch.has_room_for(name)) return false;
+      if (!engine_->find_row(name, [](const ap::Engine::Row&) {})) batch.remove(name);
+      return true;
+    });
+  } else if (carried_.stage == kOutlines && !rule.without.empty()) {
+    following = kExpiries;
+    engine_->each_outline(from, rule.without, [&](ByteView name, std::string outline) {
+      if (!batch.has_room_for(name)) return false;
+      batch.add_outline(name, std::move(outline));
+      return true;
+    });
+  } else if (carried_.stage == kExpiries) {
+    engine_->rows().scan(Space::kCell, std::max(from, std::string(expiry_set())),
+                         end_of_collection(expiry_set()), [&](ByteView name, ByteView cell) {
+                           if (!batch.has_room_for(name)) return false;
+                           if (ap::is_key_expiry(name)) batch.add_outline(name, std::string(cell));
+                           return true;
+                         });
   }
-  if (more) return;
-  carried_.stage = rule.without.empty() ? Carried::Stage::kChanges : Carried::Stage::kExpiries;
-}
-
-void ModeSwitch::add_expiry_outlines(Batch& batch) {
-  bool more = false;
-  const std::string from = std::max(std::exchange(carried_.next, {}), std::string(expiry_set()));
-  engine_->rows().scan(Space::kCell, from, end_of_collection(expiry_set()),
-                       [&](ByteView name, ByteView cell) {
-                         more = ++batch.seen > kSeenAtOnce || batch.bytes > kBatchBytes;
-                         if (more) {
-                           carried_.next = name;
-                         } else if (ap::is_key_expiry(name)) {
-                           batch.add_outline(name, std::string(cell));
-                         }
-                         return !more;
-                       });
-  if (!more) carried_.stage = Carried::Stage::kChanges;
+  if (!batch.next) carried_.stage = following;
+  carried_.next = batch.next.value_or("");
 }
 
 void ModeSwitch::add_changes(Batch& batch, const KeyspaceRule& rule) {

@@ -56,9 +56,7 @@ class ModeSwitch {
   bool carry(const KeyspaceRule& rule);
   struct Batch;
   void add_rows(Batch& batch, const KeyspaceRule& rule);
-  void add_gaps(Batch& batch, const KeyspaceRule& rule);
-  void add_outlines(Batch& batch, const KeyspaceRule& rule);
-  void add_expiry_outlines(Batch& batch);
+  void scan(Batch& batch, const KeyspaceRule& rule);
   void add_changes(Batch& batch, const KeyspaceRule& rule);
   void clear_group(const KeyspaceRule& rule);
   void give_up(const KeyspaceRule& rule, const std::string& why);

@@ -61,7 +61,6 @@ void PartCopy::read_rows(const KeyspaceRule& rule, const cp::Engine& log, const 
       return !next_;
     });
   }
-  goes_on_ = next_.has_value();
 }
 
 }  // namespace capstan::node

@@ -26,7 +26,7 @@ class PartCopy {
   std::optional<CopyReport> advance(const KeyspaceRule& rule, const cp::Engine& log,
                                     const ap::Engine& group, MemberId self);
   // Is it in the middle of the rows?
-  bool goes_on() const { return goes_on_; }
+  bool goes_on() const { return next_ && !next_->empty(); }
 
  private:
   void read_rows(const KeyspaceRule& rule, const cp::Engine& log, const ap::Engine& group);
@@ -34,7 +34,6 @@ class PartCopy {
   std::optional<VersionVector> stopped_;  // writing there, with this behind it
   std::optional<std::string> next_{""};   // the row to go on with; nullopt: all are read
   std::uint64_t digest_ = 0;
-  bool goes_on_ = false;
 };
 
 }  // namespace capstan::node

@@ -22,8 +22,8 @@ void TakeOver::begin(const KeyspaceRule& rule) {
   copy_.emplace(config_, group, store_.base(), store_.disk());
   changed_ = log_.note_changes();
   clock_ahead_ = rule.clock_ahead;
-  next_.clear();
-  has_all_ = near_ = false;
+  next_ = "";
+  near_ = false;
 }
 
 bool TakeOver::advance(const KeyspaceRule& rule) {
@@ -33,13 +33,13 @@ bool TakeOver::advance(const KeyspaceRule& rule) {
   if (!copy_ || changed_->lost || too_late || clock_set) begin(rule);
   over_ = copy_->advance() || (log_is_over_ && copy_->has_room());
   if (over_ || log_is_over_ || copy_->is_finishing() || !copy_->has_room()) return false;
-  if (has_all_) {
+  if (!next_) {
     take_changes(rule);
   } else {
     take_rows(rule);
   }
-  const bool more = !has_all_ || !changed_->names.empty();
-  near_ = near_ || (has_all_ && changed_->names.size() <= kFewRows && copy_->is_settled());
+  const bool more = next_ || !changed_->names.empty();
+  near_ = near_ || (!next_ && changed_->names.size() <= kFewRows && copy_->is_settled());
   if (!more && !rule.leaving) {
     copy_->finish();
     copy_->advance();
@@ -52,20 +52,17 @@ std::string TakeOver::missing() const {
 }
 
 void TakeOver::take_rows(const KeyspaceRule& rule) {
-  std::optional<std::string> more;
+  const std::string from = *std::exchange(next_, std::nullopt);
   std::size_t rows = 0;
-  log_.keyspaces().each_row(rule, std::exchange(next_, {}),
-                            [&](const std::string& name, const std::string& value) {
-                              if (rows++ == kRowsAtOnce) {
-                                more = name;
-                              } else {
-                                take(name, value);
-                              }
-                              return !more;
-                            });
+  log_.keyspaces().each_row(rule, from, [&](const std::string& name, const std::string& value) {
+    if (rows++ == kRowsAtOnce) {
+      next_ = name;
+    } else {
+      take(name, value);
+    }
+    return !next_;
+  });
   taken_ += rows;
-  has_all_ = !more;
-  next_ = std::move(more).value_or("");
 }
 
 void TakeOver::take_changes(const KeyspaceRule& rule) {

@@ -41,9 +41,8 @@ class TakeOver {
   std::optional<ap::Beginning> copy_;
   std::shared_ptr<cp::Mvcc::Changed> changed_;
   std::int64_t clock_ahead_ = 0;  // as the moments in the copy have it
-  std::string next_;              // the row to go on with
-  bool has_all_ = false;          // but what has changed since
-  bool near_ = false;             // and that is little
+  std::optional<std::string> next_;  // the row to go on with; nullopt: only changes are left
+  bool near_ = false;                // and they are few
   bool log_is_over_ = false;      // it holds nothing of the keyspace any more
   bool over_ = false;
   std::uint64_t taken_ = 0;
