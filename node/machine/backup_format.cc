@@ -3,10 +3,10 @@
 #include <algorithm>
 #include <utility>
 
+#include "core/util/fields.h"
 #include "core/util/hash.h"
 #include "cp/state/state_machine.h"
 #include "node/machine/mutants.h"
-#include "node/machine/stores.h"
 
 namespace capstan::node {
 namespace {
@@ -19,6 +19,26 @@ constexpr std::uint64_t kBackupResidentBytes = std::uint64_t{32} << 20;
 
 std::unexpected<Error> corrupted_backup() { return fail(ErrorCode::kMalformed, "it is corrupted"); }
 
+void backup_manifest_fields(auto io, Like<BackupManifest> auto& manifest) {
+  const auto lists = [&manifest](GroupId id) {
+    return std::ranges::find(manifest.stores, id, &BackupStore::id) != manifest.stores.end();
+  };
+  io.u8(manifest.mode);
+  io.require(manifest.mode == Mode::kCp || manifest.mode == Mode::kAp);
+  io.bytes(manifest.member);
+  io.u64(manifest.time);
+  io.varint(manifest.estimated_bytes);
+  io.list(manifest.stores, [&](auto each, auto& store) {
+    each.varint(store.id);
+    each.require(!lists(store.id));
+    each.bytes(store.prefix);
+    each.varint(store.keys);
+  });
+  io.require(lists(manifest.default_store()));
+  io.list(manifest.warnings, kAsBytes);
+  if (manifest.version >= 3) io.u8(manifest.default_has_switched);
+}
+
 std::string encode_backup_manifest(const BackupManifest& manifest) {
   std::string out(kBackupMagic);
   put_u32(out, manifest.version);
@@ -29,43 +49,9 @@ std::string encode_backup_manifest(const BackupManifest& manifest) {
   put_u64(out, xxh3(out));
   if (manifest.version == 1) return out;
   std::string body;
-  put_u8(body, static_cast<std::uint8_t>(manifest.mode));
-  put_bytes(body, manifest.member);
-  put_u64(body, static_cast<std::uint64_t>(manifest.time));
-  put_varint(body, manifest.estimated_bytes);
-  put_varint(body, manifest.stores.size());
-  for (const BackupStore& store : manifest.stores) {
-    put_varint(body, store.id.value);
-    put_bytes(body, store.prefix);
-    put_varint(body, store.keys);
-  }
-  put_varint(body, manifest.warnings.size());
-  for (const std::string& warning : manifest.warnings) put_bytes(body, warning);
-  if (manifest.version >= 3) put_u8(body, manifest.default_has_switched ? 1 : 0);
+  backup_manifest_fields(Fields(body), manifest);
   put_bytes(out, body);
   return out;
-}
-
-bool decode_backup_manifest(ByteView body, BackupManifest& manifest) {
-  const auto lists = [&manifest](GroupId id) {
-    return std::ranges::find(manifest.stores, id, &BackupStore::id) != manifest.stores.end();
-  };
-  Reader in(body);
-  manifest.mode = static_cast<Mode>(in.u8());
-  manifest.member = in.bytes();
-  manifest.time = static_cast<Micros>(in.u64());
-  manifest.estimated_bytes = in.varint();
-  for (std::uint64_t left = in.varint(); left > 0 && in.ok(); --left) {
-    BackupStore store{{in.varint()}, std::string(in.bytes()), in.varint()};
-    if (lists(store.id)) return false;
-    manifest.stores.push_back(std::move(store));
-  }
-  for (std::uint64_t left = in.varint(); left > 0 && in.ok(); --left) {
-    manifest.warnings.emplace_back(in.bytes());
-  }
-  if (manifest.version >= 3) manifest.default_has_switched = in.u8() != 0;
-  return in.done() && (manifest.mode == Mode::kCp || manifest.mode == Mode::kAp) &&
-         lists(manifest.default_store());
 }
 
 }  // namespace
@@ -205,9 +191,10 @@ Status BackupDecoder::read_manifest(ByteView bytes, Reader& in) {
     stores_begun_ = 1;
     lacks_state_ = true;
   } else {
-    const ByteView body = in.bytes();
+    Reader body(in.bytes());
     if (!in.ok()) return {};
-    if (!decode_backup_manifest(body, manifest)) return corrupted_backup();
+    backup_manifest_fields(Fields(body), manifest);
+    if (!body.done()) return corrupted_backup();
   }
   manifest_ = std::move(manifest);
   return {};
