@@ -49,9 +49,8 @@ class BackupService::Stream final : public BackupStream {
     waiting_since_ = service_.groups_.now().monotonic;
     Result<std::string> bytes = encoder_->next(kBackupPieceBytes);
     if (!bytes) {
-      Refusal corrupt{Reason::kCorrupt, "refused: " + bytes.error().context};
-      abandon(corrupt);
-      return std::unexpected(std::move(corrupt));
+      abandon({Reason::kCorrupt, "refused: " + bytes.error().context});
+      return std::unexpected(*refusal_);
     }
     const BackupManifest& manifest = encoder_->manifest();
     Piece piece{{manifest.cluster, service_.config_.self, manifest.revision, manifest.applied.term},

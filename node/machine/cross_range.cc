@@ -74,10 +74,7 @@ struct Gathered {
   ConsistencyLevel weakest = ConsistencyLevel::kLinearizable;
 
   void take(Reply& of_group, const std::vector<std::size_t>& places) {
-    if (!budget.hold(result_bytes(of_group.body))) {
-      Refusal why = budget.refusal();
-      of_group = refused(why.reason, std::move(why.detail));
-    }
+    if (!budget.hold(result_bytes(of_group.body))) of_group = refused(budget.refusal());
     const bool good = of_group.outcome == Outcome::kOk;
     if (good) {
       auto& responses = std::get<TxnResult>(of_group.body).responses;

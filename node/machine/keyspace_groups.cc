@@ -171,11 +171,11 @@ void KeyspaceGroups::follow() {
   if (version_ == log_.keyspaces().version() || stopping_ || log_.is_witness()) return;
   if (!log_.knows_keyspaces()) return;
   version_ = log_.keyspaces().version();
-  std::vector<Epoch> present;
+  std::set<Epoch> present;
   for (const KeyspaceRule& rule : log_.keyspaces().rules().all()) {
     const Epoch epoch = group_of(rule);
     if (!epoch) continue;
-    present.push_back(epoch);
+    present.insert(epoch);
     Group& group = groups_[epoch];
     if (std::exchange(group.opens, true)) continue;
     if (epoch == rule.epoch && (rule.within || find(epoch) != nullptr)) {
@@ -186,14 +186,8 @@ void KeyspaceGroups::follow() {
     }
   }
   for (auto at = groups_.begin(); at != groups_.end();) {
-    if (std::ranges::find(present, at->first) != present.end()) {
-      ++at;
-      continue;
-    }
-    Group over = std::move(at->second);
-    const Epoch epoch = at->first;
-    at = groups_.erase(at);
-    end(std::move(over), epoch);
+    const Epoch epoch = (at++)->first;
+    if (!present.contains(epoch)) end(std::move(groups_.extract(epoch).mapped()), epoch);
   }
   tell_rules();
   open_leftovers();
@@ -375,18 +369,16 @@ std::optional<Refusal> KeyspaceGroups::refusal(const MemberChangeRequest& change
 // Which of the groups that are over this node has yet to tell the log of.
 void KeyspaceGroups::look_who_owes() {
   for (Over& over : over_) over.owes_log = false;
-  std::vector<Epoch> present;
+  std::set<Epoch> present;
   for (const KeyspaceRule& rule : log_.keyspaces().rules().all()) {
     if (rule.mode != Mode::kCp || !rule.proof.from) continue;
-    present.push_back(rule.epoch);
+    present.insert(rule.epoch);
     orphans_.try_emplace(rule.epoch, log_, config_.self);
     if (std::ranges::find(rule.without, config_.self) == rule.without.end()) continue;
     const auto over = std::ranges::find(over_, rule.proof.from, &Over::epoch);
     (over == over_.end() ? open_again(rule.proof.from) : *over).owes_log = true;
   }
-  std::erase_if(orphans_, [&](const auto& one) {
-    return std::ranges::find(present, one.first) == present.end();
-  });
+  std::erase_if(orphans_, [&](const auto& one) { return !present.contains(one.first); });
 }
 
 // This node has started since.

@@ -43,7 +43,11 @@ void KeyspaceLog::tick() {
 
 void KeyspaceLog::end_turn() {
   look();
-  if (!is_read_) look_whether_read();
+  if (!is_read_) {
+    const bool is_settled = own_.members().was_told() && lifecycle_.record().founding;
+    const Micros waited = table_.now().monotonic - *since_;
+    is_read_ = in_use_ ? knows_rules() : is_settled || waited >= kToldWithin;
+  }
   own_.set_rules_unknown(in_use_ && !is_read_);
 }
 
@@ -61,8 +65,7 @@ void KeyspaceLog::look() {
   if (founder.stage == kWanted || std::exchange(has_log_, true)) return;
   stores_.open(kRaftGroup, std::nullopt,
                [this, life = std::weak_ptr<char>(life_)](std::unique_ptr<Store> store) {
-                 if (!life.lock() || stopping_) return;
-                 begin(std::move(store));
+                 if (life.lock()) begin(std::move(store));
                });
 }
 
@@ -86,12 +89,6 @@ void KeyspaceLog::begin(std::unique_ptr<Store> store) {
   trace(Level::kInfo, "keyspace_log",
         config_.name + " joined the Raft group that manages keyspaces");
   begun_();
-}
-
-void KeyspaceLog::look_whether_read() {
-  const bool is_settled = own_.members().was_told() && lifecycle_.record().founding;
-  is_read_ =
-      in_use_ ? knows_rules() : is_settled || table_.now().monotonic - *since_ >= kToldWithin;
 }
 
 // One that joined is named by the log behind all that was agreed on without it.

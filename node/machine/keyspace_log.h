@@ -51,11 +51,10 @@ class KeyspaceLog {
   void begin_turn();
   void tick();
   void end_turn();
-  void stop() { stopping_ = true; }
+  void stop() { life_.reset(); }  // a store that opens later is not used
 
  private:
   void look();
-  void look_whether_read();
   void begin(std::unique_ptr<Store> store);
   bool knows_rules() const;
   bool has_everybody() const;
@@ -71,7 +70,7 @@ class KeyspaceLog {
   GroupTable& table_;
   std::function<void()> begun_;
 
-  bool has_log_ = false, in_use_ = false, stopping_ = false;
+  bool has_log_ = false, in_use_ = false;
   bool saw_it_unused_ = false;    // so every keyspace was created with this node
   bool is_read_ = false;          // as far as it says which keyspaces there are
   std::optional<Micros> since_;   // the first turn

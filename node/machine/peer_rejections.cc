@@ -14,7 +14,6 @@ void PeerRejections::refused(MemberId by, bool same_cluster, std::string reason,
   entry.from_member = from_member;
   entry.removed = from_member && reason.contains(kRefusalOfRemoved);
   entry.duplicate = from_member && reason.contains(kRefusalOfDuplicate);
-  entry.other_cluster = reason.contains(kRefusalOfOtherCluster);
   entry.reason = std::move(reason);
 }
 
@@ -47,7 +46,7 @@ std::optional<std::string> PeerRejections::duplicate() const {
 
 bool PeerRejections::in_other_cluster(MemberId peer) const {
   const auto found = refusals_.find(peer);
-  return found != refusals_.end() && found->second.other_cluster;
+  return found != refusals_.end() && found->second.reason.contains(kRefusalOfOtherCluster);
 }
 
 std::optional<std::string> PeerRejections::rejection(bool established, std::size_t members) const {

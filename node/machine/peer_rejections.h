@@ -40,7 +40,7 @@ class PeerRejections {
   struct Entry {
     std::string reason;
     Micros at = 0;
-    bool from_member = false, removed = false, duplicate = false, other_cluster = false;
+    bool from_member = false, removed = false, duplicate = false;
     bool outdated = false;  // another peer has accepted this node since
   };
   std::map<MemberId, Entry> refusals_;

@@ -4,21 +4,13 @@
 #include <utility>
 
 namespace capstan::node {
-namespace {
-
-template <class By>
-auto& at(By& by, WriteAccounts::Phase phase) {
-  return by[static_cast<std::size_t>(phase)];
-}
-
-}  // namespace
 
 WriteAccounts::Phase WriteAccounts::asked(const KeyspaceRule& rule, bool waits) {
   const bool owes = std::ranges::find(owed_, rule.epoch, &KeyspaceRule::epoch) != owed_.end();
   const Phase phase = rule.is_changing() ? Phase::kLeaving
                       : waits && owes    ? Phase::kArriving
                                          : Phase::kSettled;
-  ++at(of_[rule.epoch].open, phase);
+  ++of_[rule.epoch].open[phase];
   return phase;
 }
 
@@ -26,8 +18,8 @@ void WriteAccounts::answered(Epoch epoch, Phase phase, std::optional<Outcome> ou
                              std::size_t count) {
   const auto writes = of_.find(epoch);
   if (writes == of_.end()) return;
-  --at(writes->second.open, phase);
-  if (outcome) at(writes->second.answered, phase)[static_cast<std::size_t>(*outcome)] += count;
+  --writes->second.open[phase];
+  if (outcome) writes->second.answered[phase][static_cast<std::size_t>(*outcome)] += count;
 }
 
 void WriteAccounts::describe(const KeyspaceRules& rules, KeyspacesResult& result) const {
@@ -63,15 +55,14 @@ void WriteAccounts::advance(cp::Engine& log, MemberId self, const Serves& serves
   if (requests_.waits()) return;
   for (const KeyspaceRule& rule : owed_) {
     const Writes &before = of_[rule.proof.from], &now = of_[rule.epoch];
-    const bool settled = before.open == decltype(before.open){} &&
-                         at(now.open, Phase::kArriving) == 0 && serves(rule);
+    const bool settled =
+        before.open == decltype(before.open){} && now.open[kArriving] == 0 && serves(rule);
     if (!settled) continue;
-    const KeyspaceStep step{
-        .kind = KeyspaceStep::Kind::kAccount,
-        .prefix = rule.prefix,
-        .about = rule.epoch,
-        .writes = {self, at(before.answered, Phase::kSettled),
-                   sum(at(before.answered, Phase::kLeaving), at(now.answered, Phase::kArriving))}};
+    const KeyspaceStep step{.kind = KeyspaceStep::Kind::kAccount,
+                            .prefix = rule.prefix,
+                            .about = rule.epoch,
+                            .writes = {self, before.answered[kSettled],
+                                       sum(before.answered[kLeaving], now.answered[kArriving])}};
     requests_.submit(log, step);
   }
 }

@@ -21,7 +21,7 @@ namespace capstan::node {
 
 class WriteAccounts {
  public:
-  enum class Phase : std::uint8_t {
+  enum Phase : std::uint8_t {
     kArriving,  // it had to wait until the epoch served
     kSettled,
     kLeaving,  // a change was under way
