@@ -53,7 +53,7 @@ TEST_CASE("the shell completes commands, flags, nodes and keys") {
 }
 
 TEST_CASE("help: docs/reference.md is what the program says, and man can read it") {
-  const std::string committed = lab::file_text(test::source_dir() + "/docs/reference.md");
+  const std::string committed = lab::file_text(capstan::test::source_dir() + "/docs/reference.md");
   // To write it anew: capstan help reference > docs/reference.md
   CHECK(run_capstan({"help", "reference"}).out == committed);
   if (!installed("/usr/bin/man")) return;

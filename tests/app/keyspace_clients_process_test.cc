@@ -13,8 +13,9 @@ namespace {
 
 // What one part of tests/app/python/keyspaces.py finds wrong.
 std::string clients_find(const Shop& shop, const std::string& part) {
-  return said_by("/usr/bin/python3 " + test::source_dir() + "/tests/app/python/keyspaces.py " +
-                 capstan_program() + " " + shop.cluster.endpoints() + " " + part);
+  return said_by("/usr/bin/python3 " + capstan::test::source_dir() +
+                 "/tests/app/python/keyspaces.py " + capstan_program() + " " +
+                 shop.cluster.endpoints() + " " + part);
 }
 
 void check_in_both_clusters(const std::string& part) {

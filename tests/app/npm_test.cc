@@ -14,8 +14,8 @@ namespace {
 
 void walk_with_etcd3(const std::string& part, const std::string& says, const Ground& ground = {}) {
   if (!installed((npm_modules() + "/etcd3/package.json").c_str())) return;
-  walk_all({{"NODE_PATH=" + npm_modules() + " node --no-deprecation " + test::source_dir() +
-                 "/tests/app/npm/etcd3_walk.js @ " + part,
+  walk_all({{"NODE_PATH=" + npm_modules() + " node --no-deprecation " +
+                 capstan::test::source_dir() + "/tests/app/npm/etcd3_walk.js @ " + part,
              says}},
            ground);
 }

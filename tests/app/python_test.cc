@@ -16,9 +16,9 @@ namespace {
 void walk_with_etcd3(const std::string& part, const std::string& says, const Ground& ground = {},
                      std::vector<Line> before = {}) {
   if (!installed("/usr/lib/python3/dist-packages/etcd3/__init__.py")) return;
-  before.push_back(
-      {"/usr/bin/python3 " + test::source_dir() + "/tests/app/python/etcd3_walk.py @ " + part,
-       says});
+  before.push_back({"/usr/bin/python3 " + capstan::test::source_dir() +
+                        "/tests/app/python/etcd3_walk.py @ " + part,
+                    says});
   walk_all(before, ground);
 }
 

@@ -15,7 +15,7 @@
 namespace capstan::node::redis {
 
 TEST_CASE("redis: the page of commands has them all") {
-  std::ifstream file(test::source_dir() + "/docs/redis.md");
+  std::ifstream file(capstan::test::source_dir() + "/docs/redis.md");
   const std::string page((std::istreambuf_iterator<char>(file)), {});
   for (const net::RespCommand& command : net::resp_commands()) {
     CAPTURE(command.name);

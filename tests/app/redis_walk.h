@@ -94,13 +94,13 @@ inline Line cli(const std::string& command, std::string says) {
 }
 
 inline Line python(const std::string& part, std::string says) {
-  return {"/usr/bin/python3 " + test::source_dir() +
+  return {"/usr/bin/python3 " + capstan::test::source_dir() +
               "/tests/app/python/redis_walk.py 127.0.0.1:$port " + part,
           std::move(says)};
 }
 
 inline Line ioredis(std::string says) {
-  return {"NODE_PATH=" + npm_modules() + " node " + test::source_dir() +
+  return {"NODE_PATH=" + npm_modules() + " node " + capstan::test::source_dir() +
               "/tests/app/npm/redis_walk.js $port",
           std::move(says)};
 }

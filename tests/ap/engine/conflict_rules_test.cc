@@ -21,7 +21,7 @@ struct ConflictRule {
 };
 
 std::vector<ConflictRule> documented_rules() {
-  std::ifstream page(test::source_dir() + "/docs/consistency.md");
+  std::ifstream page(capstan::test::source_dir() + "/docs/consistency.md");
   std::string line;
   while (std::getline(page, line) && !line.starts_with("| Type | Before | A | B |")) continue;
   std::getline(page, line);

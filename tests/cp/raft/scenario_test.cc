@@ -183,7 +183,7 @@ std::string perform_all(const std::string& text) {
 
 TEST_CASE("scenarios: every story of tests/scenarios goes as it is told") {
   const std::filesystem::path folder =
-      std::filesystem::path(test::source_dir()) / "tests/scenarios";
+      std::filesystem::path(capstan::test::source_dir()) / "tests/scenarios";
   std::vector<std::filesystem::path> files;
   for (const auto& entry : std::filesystem::directory_iterator(folder)) {
     if (entry.path().extension() == ".txt") files.push_back(entry.path());
