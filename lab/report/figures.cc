@@ -4,6 +4,7 @@
 #include <functional>
 #include <numeric>
 #include <set>
+#include <tuple>
 #include <utility>
 
 #include "lab/check/additions.h"
@@ -38,43 +39,36 @@ Micros longest_silence(const History& history, const Side& nodes, Micros from, M
 
 using OperationFilter = std::function<bool(const Operation&)>;
 
-// Selects the operations sent during a fault, and those among them that waited for the heal.
-class FaultScope {
- public:
-  FaultScope(const History& history, const FaultWindow& window) : window_(window) {
-    for (const Operation& op : history) {
-      if (includes(op) && op.acknowledged() && op.end < window.to &&
-          op.end >= window.to - kSecond) {
-        serving_.emplace(op.node, op.is_write());
-      }
-    }
-  }
-  bool includes(const Operation& op) const { return window_.contains(op.start); }
-  // A request that was merely in flight at a serving node is not late.
-  bool is_late(const Operation& op) const {
-    return includes(op) && op.end >= window_.to && !serving_.contains({op.node, op.is_write()});
-  }
-
- private:
-  FaultWindow window_;
-  std::set<std::pair<std::uint32_t, bool>> serving_;  // node, and whether it serves writes or reads
-};
-
 struct OperationScope {
-  OperationFilter includes, is_late;
+  OperationFilter includes;
+  OperationFilter is_late = [](const Operation&) { return false; };
   bool served(const Operation& op) const {
     return op.acknowledged() && includes(op) && !is_late(op);
   }
 };
 
-// `faults` must outlive the result.
-OperationScope during_any(std::span<const FaultScope> faults) {
-  const auto any = [faults](bool (FaultScope::*test)(const Operation&) const) {
-    return [faults, test](const Operation& op) {
-      return std::ranges::any_of(faults, [&](const FaultScope& one) { return (one.*test)(op); });
-    };
+// Selects the operations sent during a fault, and those among them that waited for the heal. A
+// request that was merely in flight at a serving node is not late. `faults` outlives the result.
+OperationScope during_any(const History& history, std::span<const FaultWindow> faults) {
+  // The fault, the node, and whether it serves writes or reads.
+  std::set<std::tuple<const FaultWindow*, std::uint32_t, bool>> serving;
+  for (const FaultWindow& fault : faults) {
+    for (const Operation& op : history) {
+      const bool in_last_second = op.end < fault.to && op.end >= fault.to - kSecond;
+      if (fault.contains(op.start) && op.acknowledged() && in_last_second)
+        serving.emplace(&fault, op.node, op.is_write());
+    }
+  }
+  const auto includes = [faults](const Operation& op) {
+    return std::ranges::any_of(faults, [&](const auto& fault) { return fault.contains(op.start); });
   };
-  return {any(&FaultScope::includes), any(&FaultScope::is_late)};
+  const auto is_late = [faults, serving](const Operation& op) {
+    return std::ranges::any_of(faults, [&](const FaultWindow& fault) {
+      return fault.contains(op.start) && op.end >= fault.to &&
+             !serving.contains({&fault, op.node, op.is_write()});
+    });
+  };
+  return {includes, is_late};
 }
 
 SideFigures side_figures(const History& history, const OperationScope& scope, Side nodes) {
@@ -135,20 +129,16 @@ PhaseFigures phase_figures(const History& history, const std::vector<bool>& stal
   return phase;
 }
 
-std::vector<TimelineStep> timeline_steps(const WorkloadRun& run, const std::vector<bool>& stale) {
-  std::vector<TimelineStep> steps;
-  for (Micros at = 0; at + kTimelineStep <= run.load_end; at += kTimelineStep) {
-    steps.push_back({.at = at});
-  }
+void add_rates(const WorkloadRun& run, const std::vector<bool>& stale, ModeFigures& figures) {
+  constexpr Micros kUnit = 100 * kMillisecond;
+  const Micros step = kUnit * std::max<Micros>(2, run.load_end / kUnit / kChartPointsMax + 1);
+  figures.write_rate = figures.read_rate = figures.stale_rate =
+      Throughput::in_steps_of(step, run.load_end);
   for (std::size_t i = 0; i < run.history.size(); ++i) {
     const Operation& op = run.history[i];
-    const auto index = static_cast<std::size_t>(op.end / kTimelineStep);
-    if (index >= steps.size()) continue;
-    TimelineStep& step = steps[index];
-    if (op.acknowledged()) ++(op.is_write() ? step.writes_accepted : step.reads_answered);
-    if (!op.is_write() && stale[i]) ++step.reads_stale;
+    if (op.acknowledged()) (op.is_write() ? figures.write_rate : figures.read_rate).add(op.end);
+    if (!op.is_write() && stale[i]) figures.stale_rate.add(op.end);
   }
-  return steps;
 }
 
 // From the heal to the first write that the node accepted after it; -1: none.
@@ -174,8 +164,8 @@ Micros correct_after(const History& history, const FaultWindow& fault) {
 }
 
 void add_fault_figures(const History& history, const std::vector<bool>& stale,
-                       const FaultWindow& window, const OperationScope& scope,
-                       ModeFigures& figures) {
+                       const FaultWindow& window, ModeFigures& figures) {
+  const OperationScope scope = during_any(history, {&window, 1});
   const auto measure = [&](const Side& nodes) {
     SideFigures side = side_figures(history, scope, nodes);
     side.longest_silence = longest_silence(history, nodes, window.from, window.to);
@@ -245,39 +235,19 @@ bool faults_had_effect(const Figures& figures) {
          std::ranges::any_of(figures.ap.faults, delayed_writes);
 }
 
-}  // namespace
-
+// The figures that need no checker.
 ModeFigures client_figures(const WorkloadRun& run, const PlanOptions& plan,
                            const std::vector<bool>& stale) {
   const History& history = run.history;
   const std::vector<FaultWindow>& windows = run.faults;
-  Side all(plan.nodes);
-  std::iota(all.begin(), all.end(), 0U);
-
-  ModeFigures figures{.mode = run.mode(),
-                      .durability = run.replicas.durability,
-                      .timeline = timeline_steps(run, stale)};
-  const OperationScope healthy{
-      .includes = [&](const Operation& op) { return windows.empty() || op.end < windows[0].from; },
-      .is_late = [](const Operation&) { return false; }};
-  figures.healthy = phase_figures(history, stale, healthy, all);
-  figures.healthy.total.longest_silence =
-      longest_silence(history, all, 0, windows.empty() ? run.load_end : windows[0].from);
-
-  std::vector<FaultScope> scopes;
-  scopes.reserve(windows.size());
-  for (const FaultWindow& window : windows) scopes.emplace_back(history, window);
-  figures.faulted = phase_figures(history, stale, during_any(scopes), all);
-  for (std::size_t i = 0; i < windows.size(); ++i) {
-    add_fault_figures(history, stale, windows[i], during_any({&scopes[i], 1}), figures);
-  }
-  figures.stale_overall = count_marked_reads(history, stale);
-
-  const ReadWriteLatency overall = latency_within(history, [](const Operation&) { return true; });
-  figures.write_p50 = std::max<Micros>(overall.writes.p50(), 0);
-  figures.write_p99 = std::max<Micros>(overall.writes.p99(), 0);
-  figures.read_p50 = std::max<Micros>(overall.reads.p50(), 0);
-  figures.read_p99 = std::max<Micros>(overall.reads.p99(), 0);
+  ModeFigures figures{history_figures(history, stale, windows, plan.nodes), run.mode(),
+                      run.replicas.durability};
+  add_rates(run, stale, figures);
+  figures.latency = latency_within(history, [](const Operation&) { return true; });
+  SideFigures& healthy = figures.healthy.total;
+  healthy.longest_silence =
+      longest_silence(history, healthy.nodes, 0, windows.empty() ? run.load_end : windows[0].from);
+  for (const FaultWindow& window : windows) add_fault_figures(history, stale, window, figures);
   if (windows.empty()) return figures;
 
   const FaultWindow& last = *std::ranges::max_element(windows, {}, &FaultWindow::to);
@@ -290,6 +260,18 @@ ModeFigures client_figures(const WorkloadRun& run, const PlanOptions& plan,
   figures.equal_after = run.replicas.equal_after;
   figures.reconcile_bytes = run.replicas.reconcile_bytes;
   return figures;
+}
+
+}  // namespace
+
+HistoryFigures history_figures(const History& history, const std::vector<bool>& stale,
+                               const std::vector<FaultWindow>& faults, std::uint32_t nodes) {
+  Side all(nodes);
+  std::iota(all.begin(), all.end(), 0U);
+  const OperationScope healthy{[&](const Operation& op) { return is_healthy(op, faults); }};
+  return {.healthy = phase_figures(history, stale, healthy, all),
+          .faulted = phase_figures(history, stale, during_any(history, faults), all),
+          .stale_overall = count_marked_reads(history, stale)};
 }
 
 ModeFigures mode_figures(const WorkloadRun& run, const PlanOptions& plan) {

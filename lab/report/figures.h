@@ -10,6 +10,7 @@
 #include "lab/check/convergence.h"
 #include "lab/check/last_reads.h"
 #include "lab/check/linearizable.h"
+#include "lab/report/throughput.h"
 #include "lab/run/latency.h"
 #include "lab/run/run_record.h"
 #include "lab/run/visibility.h"
@@ -49,32 +50,36 @@ struct PhaseFigures {
   Visibility visibility = {};
 };
 
+inline bool is_healthy(const Operation& op, const std::vector<FaultWindow>& faults) {
+  return faults.empty() || op.end < faults.front().from;
+}
+
 struct FaultFigures {
   FaultWindow window = {};
   std::vector<SideFigures> sides = {};
   StaleReads stale = {};
 };
 
-// The operations of all nodes that ended in [at, at + kTimelineStep).
-inline constexpr Micros kTimelineStep = 100 * kMillisecond;
-struct TimelineStep {
-  Micros at = 0;
-  std::uint64_t writes_accepted = 0, reads_answered = 0, reads_stale = 0;
+// The figures that every workload derives from its history in the same way.
+struct HistoryFigures {
+  PhaseFigures healthy = {}, faulted = {};
+  StaleReads stale_overall = {};
 };
 
-struct ModeFigures {
+// Bounds the size of the page, whatever the length of the run.
+inline constexpr std::int64_t kChartPointsMax = 200;
+
+struct ModeFigures : HistoryFigures {
   Mode mode = Mode::kCp;
   std::string durability = {};
-  PhaseFigures healthy = {}, faulted = {};
-  std::vector<FaultFigures> faults = {};    // empty for a run without a fault
-  std::vector<TimelineStep> timeline = {};  // the whole steps before the end of the load
-  std::vector<SideFigures> sides{};         // of the first fault, in the order of the plan
-  SideFigures alone{};                      // the first of them
-  SideFigures together{};                   // all others, taken together
-  StaleReads stale_overall = {};
+  std::vector<FaultFigures> faults = {};  // empty for a run without a fault
+  // The acknowledged operations of all nodes, by their end.
+  Throughput write_rate = {}, read_rate = {}, stale_rate = {};
+  std::vector<SideFigures> sides{};  // of the first fault, in the order of the plan
+  SideFigures alone{};               // the first of them
+  SideFigures together{};            // all others, taken together
   std::uint64_t keys_with_two_values = 0;
-  Micros write_p50 = 0, write_p99 = 0;  // of accepted writes, the whole run
-  Micros read_p50 = 0, read_p99 = 0;
+  ReadWriteLatency latency = {};  // of the whole run
   // From the heal until every node without a majority on its side had accepted a write again; -1:
   // one never did.
   Micros correct_after = -1;
@@ -98,9 +103,9 @@ struct Figures {
   std::vector<std::string> warnings = {};
 };
 
-// The figures that need no checker. `stale` marks the stale reads of the history.
-ModeFigures client_figures(const WorkloadRun& run, const PlanOptions& plan,
-                           const std::vector<bool>& stale);
+// `stale` marks the stale reads of the history. The longest write outages are not measured.
+HistoryFigures history_figures(const History& history, const std::vector<bool>& stale,
+                               const std::vector<FaultWindow>& faults, std::uint32_t nodes);
 ModeFigures mode_figures(const WorkloadRun& run, const PlanOptions& plan);
 Figures figures_of(const RunRecord& record);
 

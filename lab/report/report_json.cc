@@ -123,10 +123,10 @@ Json mode_json(const WorkloadRun& run, const ModeFigures& f, const PlanOptions& 
   json["stale_reads_during_cut"] = f.faulted.stale.stale;
   json["stale_reads"] = f.stale_overall.stale;
   json["keys_with_two_values"] = f.keys_with_two_values;
-  json["write_us_p50"] = f.write_p50;
-  json["write_us_p99"] = f.write_p99;
-  json["read_us_p50"] = f.read_p50;
-  json["read_us_p99"] = f.read_p99;
+  json["write_us_p50"] = std::max<Micros>(f.latency.writes.p50(), 0);
+  json["write_us_p99"] = std::max<Micros>(f.latency.writes.p99(), 0);
+  json["read_us_p50"] = std::max<Micros>(f.latency.reads.p50(), 0);
+  json["read_us_p99"] = std::max<Micros>(f.latency.reads.p99(), 0);
   json["healthy"] = phase_figures_json(f.healthy);
   if (!f.faults.empty()) json["faulted"] = phase_figures_json(f.faulted);
   json["faults"] = Json::array();

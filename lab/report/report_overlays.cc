@@ -12,9 +12,6 @@ namespace {
 
 using OverlayPoints = std::vector<LinePoint>;
 
-// Bounds the size of the page, whatever the length of the run.
-constexpr std::size_t kOverlayPointsMax = 200;
-
 // The second line is dashed, so that the first one stays visible where they coincide.
 LineChart time_overlay(const RunRecord& record, std::string title, OverlayPoints cp,
                        OverlayPoints ap) {
@@ -30,20 +27,9 @@ LineChart time_overlay(const RunRecord& record, std::string title, OverlayPoints
 }
 
 LineChart rate_overlay(const RunRecord& record, const Figures& figures, std::string title,
-                       const char* unit, std::uint64_t TimelineStep::* count) {
-  const auto rates = [count](const std::vector<TimelineStep>& steps) {
-    const std::size_t width = std::max<std::size_t>(2, steps.size() / kOverlayPointsMax + 1);
-    const double span = in_seconds(kTimelineStep) * static_cast<double>(width);
-    OverlayPoints points;
-    for (std::size_t begin = 0; begin + width <= steps.size(); begin += width) {
-      std::uint64_t sum = 0;
-      for (std::size_t i = begin; i < begin + width; ++i) sum += steps[i].*count;
-      points.push_back({in_seconds(steps[begin].at) + span / 2, static_cast<double>(sum) / span});
-    }
-    return points;
-  };
-  LineChart chart = time_overlay(record, std::move(title), rates(figures.cp.timeline),
-                                 rates(figures.ap.timeline));
+                       const char* unit, Throughput ModeFigures::* rate) {
+  LineChart chart = time_overlay(record, std::move(title), (figures.cp.*rate).points(),
+                                 (figures.ap.*rate).points());
   chart.y.unit = unit;
   return chart;
 }
@@ -118,7 +104,7 @@ OverlayPoints visibility_points(const PhaseFigures& phase) {
 
 // Keeps the peak of each stretch of samples, and the last sample.
 OverlayPoints divergence_points(const std::vector<DivergenceSample>& samples) {
-  const std::size_t width = samples.size() / kOverlayPointsMax + 1;
+  const std::size_t width = samples.size() / kChartPointsMax + 1;
   OverlayPoints points;
   for (std::size_t i = 0; i < samples.size(); ++i) {
     const LinePoint point{in_seconds(samples[i].at), static_cast<double>(samples[i].keys)};
@@ -143,7 +129,7 @@ std::vector<ShadedInterval> fault_shading(const WorkloadRun& run) {
 
 LineChart write_rate_overlay(const RunRecord& record, const Figures& figures) {
   LineChart chart = rate_overlay(record, figures, "Writes accepted per second", "writes/s",
-                                 &TimelineStep::writes_accepted);
+                                 &ModeFigures::write_rate);
   chart.caption = "Both systems were offered the same load.";
   if (!chart.shaded.empty()) chart.caption += " Queued writes cause a spike after an outage.";
   return chart;
@@ -151,12 +137,12 @@ LineChart write_rate_overlay(const RunRecord& record, const Figures& figures) {
 
 LineChart read_rate_overlay(const RunRecord& record, const Figures& figures) {
   return rate_overlay(record, figures, "Reads answered per second", "reads/s",
-                      &TimelineStep::reads_answered);
+                      &ModeFigures::read_rate);
 }
 
 LineChart stale_rate_overlay(const RunRecord& record, const Figures& figures) {
-  LineChart chart = rate_overlay(record, figures, "Stale reads per second", "reads/s",
-                                 &TimelineStep::reads_stale);
+  LineChart chart =
+      rate_overlay(record, figures, "Stale reads per second", "reads/s", &ModeFigures::stale_rate);
   chart.caption = "A stale read misses a write that was acknowledged before the read began.";
   return chart;
 }

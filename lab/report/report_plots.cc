@@ -20,13 +20,6 @@ bool is_first(const RunRecord& record, const Operation& op) {
   return side_of(record.plan.sides, op.node) == 0;
 }
 std::string first(const RunRecord& record) { return names_of(record.plan.sides.front()); }
-Side others(const RunRecord& record) {
-  Side all;
-  for (std::uint32_t node = 0; node < record.plan.nodes; ++node) {
-    if (side_of(record.plan.sides, node) != 0) all.push_back(node);
-  }
-  return all;
-}
 std::string listed(const Side& nodes) {
   std::vector<std::string> names;
   for (const std::uint32_t node : nodes) names.push_back(node_name(node));
@@ -58,9 +51,9 @@ std::string pair(const RunRecord& record, const Figures& figures,
   return chart_grid(charts);
 }
 
-std::vector<LineSeries> series_by_side(const RunRecord& record) {
+std::vector<LineSeries> series_by_side(const RunRecord& record, const ModeFigures& figures) {
   return {{first(record), SeriesColor::kGrey},
-          {names_of(others(record)), SeriesColor::kGreen, true}};
+          {names_of(figures.together.nodes), SeriesColor::kGreen, true}};
 }
 
 // ---- Lanes --------------------------------------------------------------------------------------
@@ -76,7 +69,7 @@ LineChart lanes_chart(const RunRecord& record, const WorkloadRun& run, const Mod
         "During the " + std::string(record.plan.fault == Fault::kCut ? "partition, " : "fault, ") +
         listed(record.plan.sides.front()) + " accepted " + part_of(alone.accepted, alone.writes) +
         " writes (" + std::to_string(alone.refused) + " refused, " + std::to_string(alone.unknown) +
-        " unknown); " + listed(others(record)) + " accepted " +
+        " unknown); " + listed(figures.together.nodes) + " accepted " +
         part_of(figures.together.accepted, figures.together.writes) + ".";
   }
   const Micros slot = std::max<Micros>(run.load_end / kSlots, 1);
@@ -103,30 +96,20 @@ LineChart lanes_chart(const RunRecord& record, const WorkloadRun& run, const Mod
 LineChart accepted_chart(const RunRecord& record, const WorkloadRun& run,
                          const ModeFigures& figures) {
   constexpr Micros kBucket = 250 * kMillisecond;
-  const auto buckets = static_cast<std::size_t>(run.load_end / kBucket);
-  std::array<std::vector<double>, 2> counts;
-  for (auto& side : counts) side.resize(buckets);
+  std::vector rates(2, Throughput::in_steps_of(kBucket, run.load_end));
   for (const Operation& op : run.history) {
-    const auto bucket = static_cast<std::size_t>(std::max<Micros>(op.end, 0) / kBucket);
-    if (op.is_write() && op.acknowledged() && bucket < buckets) {
-      ++counts[is_first(record, op) ? 0 : 1][bucket];
-    }
+    if (op.is_write() && op.acknowledged()) rates[is_first(record, op) ? 0 : 1].add(op.end);
   }
   LineChart chart = chart_of(record, run, "writes accepted per second, by side", "writes/s");
   chart.caption = "Longest write outage: " + duration_text(figures.alone.longest_silence) + " at " +
                   listed(record.plan.sides.front()) + ", " +
                   duration_text(figures.together.longest_silence) + " at " +
-                  listed(others(record)) + ".";
+                  listed(figures.together.nodes) + ".";
   if (figures.together.longest_silence >= kBucket) {
     chart.caption += " Queued writes cause a spike after an outage.";
   }
-  chart.series = series_by_side(record);
-  for (std::size_t side = 0; side < 2; ++side) {
-    for (std::size_t i = 0; i < buckets; ++i) {
-      chart.series[side].points.emplace_back((static_cast<double>(i) + 0.5) * in_seconds(kBucket),
-                                             counts[side][i] / in_seconds(kBucket));
-    }
-  }
+  chart.series = series_by_side(record, figures);
+  for (std::size_t side = 0; side < 2; ++side) chart.series[side].points = rates[side].points();
   return chart;
 }
 
@@ -146,14 +129,14 @@ LineChart latency_chart(const RunRecord& record, const WorkloadRun& run,
     worst = std::max(worst, op.end - op.start);
   }
   LineChart chart = chart_of(record, run, "write latency over time, maximum per 0.2 s", "ms");
-  chart.caption = "Accepted writes: p50 " + duration_text(figures.write_p50) + ", p99 " +
-                  duration_text(figures.write_p99) + ".";
+  chart.caption = "Accepted writes: p50 " + duration_text(figures.latency.writes.p50()) + ", p99 " +
+                  duration_text(figures.latency.writes.p99()) + ".";
   if (figures.alone.refusal_p99 >= 0) {
     chart.caption +=
         " Refusals at " + first(record) + ": p99 " + duration_text(figures.alone.refusal_p99) + ".";
   }
   chart.y = {.unit = "ms", .logarithmic = true, .min = 0.1};
-  chart.series = series_by_side(record);
+  chart.series = series_by_side(record, figures);
   chart.series.push_back({.name = "refused", .sign = Sign::kRefused});
   chart.series.push_back({.name = "unknown", .sign = Sign::kUnknown});
   for (std::size_t i = 0; i < slowest.size(); ++i) {

@@ -60,7 +60,6 @@ LineChart latency_and_anomalies_chart(const WorkloadReport& report) {
 }
 
 LineChart served_operations_chart(const WorkloadReport& report) {
-  const double step = in_seconds(report.plan.load_end) / WorkloadFigures::kTimelineSteps;
   LineChart chart{.title = "Operations served",
                   .caption = "Reads and writes of all nodes that were acknowledged or declined.",
                   .x = {.label = "Time", .unit = "s"},
@@ -68,11 +67,7 @@ LineChart served_operations_chart(const WorkloadReport& report) {
                   .shaded = faults_between(report, 0, report.plan.load_end)};
   for (const WorkloadFigures& column : report.columns) {
     LineSeries& series = chart.series.emplace_back(deployment_series(column.deployment));
-    for (std::size_t i = 0; i < column.served.size(); ++i) {
-      series.points.push_back(
-          {(static_cast<double>(i) + 0.5) * step,
-           static_cast<double>(column.served[i]) / step / static_cast<double>(report.seeds())});
-    }
+    series.points = column.served.points(report.seeds());
   }
   return chart;
 }

@@ -12,6 +12,8 @@
 namespace capstan::lab {
 namespace {
 
+constexpr std::int64_t kServedSteps = 40;
+
 void add_to(StaleReads& total, const StaleReads& more) {
   total.reads += more.reads;
   total.stale += more.stale;
@@ -54,7 +56,7 @@ StaleReads stale_register_reads(const Workload& workload, const History& history
   });
 }
 
-void count_operations(const PlanOptions& plan, const WorkloadRun& run, WorkloadFigures& figures) {
+void count_operations(const WorkloadRun& run, WorkloadFigures& figures) {
   RunSummary& summary = figures.runs.back();
   std::vector<Micros> healthy, all;
   for (const ExecutedOperation& op : run.operations) {
@@ -69,23 +71,23 @@ void count_operations(const PlanOptions& plan, const WorkloadRun& run, WorkloadF
     if (!op.served()) continue;
     figures.served_elsewhere += op.served_by != op.node ? 1 : 0;
     all.push_back(op.end - op.start);
-    if (run.faults.empty() || op.end < run.faults.front().from) healthy.push_back(all.back());
-    if (op.end < plan.load_end)
-      ++figures
-            .served[static_cast<std::size_t>(op.end * std::ssize(figures.served) / plan.load_end)];
+    if (is_healthy(op, run.faults)) healthy.push_back(all.back());
+    figures.served.add(op.end);
   }
   summary.latency_ms = in_millis(Latency(healthy.empty() ? all : healthy).mean());
 }
 
 void measure_phases(const Workload& workload, const PlanOptions& plan, const WorkloadRun& run,
                     WorkloadFigures& figures) {
-  WorkloadRun view{.faults = run.faults};
+  History acknowledged;
   for (const ExecutedOperation& op : run.operations) {
-    if (op.completion == Completion::kAcknowledged) view.history.push_back(op);
+    if (op.completion == Completion::kAcknowledged) acknowledged.push_back(op);
   }
-  const ModeFigures operations = client_figures(view, plan, std::vector<bool>(view.history.size()));
+  const HistoryFigures operations =
+      history_figures(acknowledged, std::vector<bool>(acknowledged.size()), run.faults, plan.nodes);
   const std::vector<const Operation*> missed = find_missed_writes(run.history);
-  const ModeFigures requests = client_figures(run, plan, {missed.begin(), missed.end()});
+  const HistoryFigures requests =
+      history_figures(run.history, {missed.begin(), missed.end()}, run.faults, plan.nodes);
   add_to(figures.healthy, operations.healthy, requests.healthy.visibility);
   add_to(figures.faulted, operations.faulted, requests.faulted.visibility);
   add_to(figures.stale, requests.stale_overall);
@@ -141,9 +143,12 @@ void WorkloadFigures::add(const Workload& workload, const PlanOptions& plan,
                          problem);
   };
   deployment = run.deployment;
-  if (runs.empty()) faults = run.faults;
+  if (runs.empty()) {
+    faults = run.faults;
+    served = Throughput(plan.load_end, kServedSteps);
+  }
   runs.emplace_back();
-  count_operations(plan, run, *this);
+  count_operations(run, *this);
   measure_phases(workload, plan, run, *this);
   for (const std::string& example : count_anomalies(workload, run, *this))
     report(Verdict::kNo, example);

@@ -32,8 +32,6 @@ struct RunSummary {
 
 // The totals of one deployment over its runs.
 struct WorkloadFigures {
-  static constexpr std::size_t kTimelineSteps = 40;
-
   Deployment deployment = {};
   std::vector<RunSummary> runs = {};
   std::vector<InvariantResult> invariants = {};
@@ -44,12 +42,11 @@ struct WorkloadFigures {
   StaleReads stale = {};                    // by key, for every type
   StaleReads stale_registers = {};          // by value, in the datasets of type register
   PhaseFigures healthy = {}, faulted = {};  // only their latency and visibility
-  // Served operations, by their end, in equal steps of the duration.
-  std::array<std::uint64_t, kTimelineSteps> served = {};
-  std::vector<FaultWindow> faults = {};    // of the first run
-  Verdict guarantee = Verdict::kYes;       // of the level
-  Verdict verdict = Verdict::kYes;         // also of the data types and of the runs themselves
-  std::vector<std::string> problems = {};  // the reasons for any other verdict
+  Throughput served = {};                   // operations, by their end
+  std::vector<FaultWindow> faults = {};     // of the first run
+  Verdict guarantee = Verdict::kYes;        // of the level
+  Verdict verdict = Verdict::kYes;          // also of the data types and of the runs themselves
+  std::vector<std::string> problems = {};   // the reasons for any other verdict
   std::vector<std::string> warnings = {};
   std::string unsupported = {};
 

@@ -166,7 +166,7 @@ TEST_CASE("report: the headline figures match the history") {
 TEST_CASE("report: the overlays plot rates, percentiles and probabilities") {
   const RunRecord record = small_record();
   Figures figures = figures_of(record);
-  for (TimelineStep& step : figures.cp.timeline) step.writes_accepted = 60;
+  for (Micros i = 0; i < 600; ++i) figures.cp.write_rate.add(i * kSecond / 600);
   CHECK(write_rate_overlay(record, figures).series[0].points.at(3).y == doctest::Approx(600));
 
   std::vector<Micros> samples;
