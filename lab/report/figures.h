@@ -114,6 +114,11 @@ inline Verdict combine_verdicts(Verdict a, Verdict b) {
   return a == Verdict::kNo || b == Verdict::kYes ? a : b;
 }
 
+// A check that found no answer is "undecided", because "unknown" is an outcome of a write.
+inline std::string verdict_word(Verdict verdict) {
+  return verdict == Verdict::kUnknown ? "undecided" : std::string(to_text(verdict));
+}
+
 // 0, 1 or 5.
 int exit_code(Verdict verdict);
 

@@ -151,11 +151,6 @@ std::string client_view(const RunRecord& record, const WorkloadRun& run) {
   return out + "</ul>\n";
 }
 
-// A check that found no answer is "undecided": on this page "unknown" is what became of a write.
-std::string verdict_word(Verdict verdict) {
-  return verdict == Verdict::kUnknown ? "undecided" : std::string(to_text(verdict));
-}
-
 // `seen` is what was looked at; `against` what speaks against a yes, word for word.
 std::string check_line(const std::string& what, Verdict verdict, const std::string& seen,
                        const std::string& against) {

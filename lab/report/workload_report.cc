@@ -124,8 +124,7 @@ ReportTable guarantee_table(const WorkloadReport& report) {
   ReportTable table{.columns = {"Level", "Guarantee", "Verified"}, .text_columns = 3};
   for (const WorkloadFigures& f : report.columns) {
     table.rows.push_back(
-        {f.deployment.label(), guarantee_name(f.deployment.level),
-         std::string(f.guarantee == Verdict::kUnknown ? "undecided" : to_text(f.guarantee))});
+        {f.deployment.label(), guarantee_name(f.deployment.level), verdict_word(f.guarantee)});
   }
   return table;
 }
