@@ -28,7 +28,8 @@ ComparisonResult run_comparison(const ComparisonOptions& options) {
   // The fault counts for both clusters from the moment the last node of either confirmed it.
   for (std::size_t i = 0; i < record.cp.faults.size(); ++i) {
     FaultWindow &one = record.cp.faults[i], &two = record.ap.faults[i];
-    one.from = two.from = std::max(one.from, two.from);
+    const Micros confirmed = std::max(one.from, two.from);
+    for (FaultWindow* window : {&one, &two}) window->from = std::min(confirmed, window->to);
   }
   return record;
 }

@@ -235,6 +235,12 @@ bool faults_had_effect(const Figures& figures) {
          std::ranges::any_of(figures.ap.faults, delayed_writes);
 }
 
+// The absence of an effect proves nothing if the load missed most of the fault.
+bool load_covered_fault(const RunRecord& record, const Figures& figures) {
+  const Micros middle = std::midpoint(record.plan.cut_at, record.plan.heal_at);
+  return record.cp.faults.front().from <= middle && figures.cp.faulted.total.writes > 0;
+}
+
 // The figures that need no checker.
 ModeFigures client_figures(const WorkloadRun& run, const PlanOptions& plan,
                            const std::vector<bool>& stale) {
@@ -302,7 +308,7 @@ Figures figures_of(const RunRecord& record) {
                   .ap = mode_figures(record.ap, record.plan)};
   figures.warnings = run_warnings(record);
   if (!figures.cp.faults.empty() && !faults_had_effect(figures)) {
-    figures.cut_was_real = Verdict::kNo;
+    figures.cut_was_real = load_covered_fault(record, figures) ? Verdict::kNo : Verdict::kUnknown;
   }
 
   Verdict all = figures.cp.linearizable.verdict;

@@ -96,6 +96,7 @@ struct ModeFigures : HistoryFigures {
 struct Figures {
   ModeFigures cp, ap;
   // no: the cut separated nobody: nothing was refused in CP and no key differed in AP.
+  // unknown: the same, but the fault was confirmed late or no write was sent during it.
   Verdict cut_was_real = Verdict::kYes;
   // All checks that a mode promises; problems of the run itself make it unknown at best.
   Verdict verdict = Verdict::kYes;

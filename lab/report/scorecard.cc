@@ -400,7 +400,9 @@ std::string broken_promises(const RunRecord& record, const Figures& figures) {
       out += name + ": not every write is accounted for\n" + indented(mode.accounts.detail);
     }
   }
-  if (figures.cut_was_real != Verdict::kYes) {
+  if (figures.cut_was_real == Verdict::kUnknown) {
+    out += "the fault was not measured: it was confirmed late, or met no write\n";
+  } else if (figures.cut_was_real == Verdict::kNo) {
     out += "the fault had no effect: CP refused no write and no key diverged in AP\n";
   }
   if (!out.empty()) out += "to reproduce: " + record.plan.command + '\n';

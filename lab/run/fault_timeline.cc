@@ -61,6 +61,12 @@ void FaultTimeline::apply(const Transition& step, Micros origin, Micros now) {
   done(failure);
 }
 
+bool FaultTimeline::was_missed(std::size_t window) const {
+  return std::ranges::none_of(steps_, [&](const Transition& step) {
+    return step.window == window && step.at > windows_[window].from;
+  });
+}
+
 bool FaultTimeline::separates(std::uint32_t a, std::uint32_t b) const {
   for (std::size_t i = 0; i < windows_.size(); ++i) {
     const Fault fault = windows_[i].fault;

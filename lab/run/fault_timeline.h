@@ -19,6 +19,8 @@ class FaultTimeline {
   void advance(Micros origin, Micros now);
   enum class Stage : std::uint8_t { kPlanned, kOrdered, kActive, kHealed };
   Stage stage(std::size_t window) const { return stages_[window]; }
+  // Whether the fault was confirmed only after its heal was due, which leaves nothing to measure.
+  bool was_missed(std::size_t window) const;
   // Whether a network fault is now between two nodes.
   bool separates(std::uint32_t a, std::uint32_t b) const;
   bool finished() const { return next_ == steps_.size() && !busy_; }

@@ -51,7 +51,13 @@ std::vector<std::string> FaultVerifier::deviations() const {
   if (!leads_)
     found.push_back(node_name(*plan_.leader) +
                     " was not the leader when the fault began; repeat the run");
-  for (const Finding& finding : findings_) {
+  for (std::size_t i = 0; i < findings_.size(); ++i) {
+    if (const FaultWindow& fault = timeline_.windows()[i]; timeline_.was_missed(i)) {
+      found.push_back(
+          "the fault \"" + fault_text(fault.fault, fault.sides) +
+          "\" was confirmed only after its heal was due; repeat the run or lengthen the fault");
+    }
+    const Finding& finding = findings_[i];
     if (!finding.confirmed && !finding.objection.empty()) found.push_back(finding.objection);
   }
   return found;

@@ -2,6 +2,7 @@
 //
 // - If the scenario names the role of a node, the planned leader leads until the first fault.
 // - During a partition, pause or crash, the second side reports the first side as unreachable.
+// - Each fault is in force before its heal is due.
 //
 // A fault that is too short for failure detection is neither confirmed nor reported.
 #pragma once

@@ -62,6 +62,7 @@ def the_users_commands_inject_the_fault(cluster):
 
     assert run(f"test $FAULT_KIND = partition && {lab} cut $FAULT_NODES", 0).json["ap"]["faults"]
     assert "did not take effect: n2 still reached n1" in run("true", 5).text
+    assert "only after its heal was due" in run(f"{lab} cut n1 && sleep 3", 5).text
     assert "code 3\nno sudo" in run(f"echo no sudo; {lab} cut n1; exit 3", 5).text
     assert_untouched(cluster)
 

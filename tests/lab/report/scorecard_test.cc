@@ -121,6 +121,17 @@ constexpr Planted kPlanted[] = {
        r.ap.replicas.keys_with_two_values = 0;
        std::erase_if(r.cp.history, [](const Operation& op) { return !op.acknowledged(); });
      }},
+    {"a fault confirmed at its heal", "the fault was not measured", Verdict::kUnknown,
+     [](RunRecord& r) {
+       r.ap.replicas.keys_with_two_values = 0;
+       r.cp.faults[0].from = r.ap.faults[0].from = r.plan.heal_at;
+     }},
+    {"a fault confirmed just before its heal", "the fault was not measured", Verdict::kUnknown,
+     [](RunRecord& r) {
+       r.ap.replicas.keys_with_two_values = 0;
+       r.cp.faults[0].from = r.ap.faults[0].from = r.plan.heal_at - kMillisecond;
+       r.cp.history.back().start = r.cp.faults[0].from;
+     }},
     {"a node that died", "CP: n2 exited with code 74", Verdict::kUnknown,
      [](RunRecord& r) { r.cp.problems = {"n2 exited with code 74"}; }},
     {"final states missing", " replicas converged yes unknown", Verdict::kUnknown,
