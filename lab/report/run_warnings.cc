@@ -12,6 +12,7 @@ namespace {
 constexpr Micros kSendDelayMax = 20 * kMillisecond;
 constexpr Micros kUnloadedMedianMax = 50 * kMillisecond;
 constexpr Micros kRoundTripsMax = 4;  // a read and then a write, both at a follower
+constexpr double kUnavailablePercentMax = 20;
 
 Micros median_outside_faults(const WorkloadRun& run) {
   std::vector<Micros> waits;
@@ -54,6 +55,26 @@ std::vector<std::string> overload_warnings(const PlanOptions& plan,
                        duration_text(median) + '.' + advice);
   }
   return warnings;
+}
+
+std::string outage_warning(const PlanOptions& plan, const WorkloadRun& run) {
+  if (plan.net == Network::kVirtual || !run.unsupported.empty()) return "";
+  const Micros recovery = kSecond + 4 * plan.links.election_timeout();
+  std::uint64_t operations = 0, unavailable = 0;
+  for (const ExecutedOperation& op : run.operations) {
+    const auto explains = [&](const FaultWindow& fault) {
+      return op.end >= fault.from - fault.injection &&
+             op.start < fault.to + fault.healing + recovery;
+    };
+    if (std::ranges::any_of(run.faults, explains)) continue;
+    ++operations;
+    if (op.completion == Completion::kRefused || op.completion == Completion::kUnknown)
+      ++unavailable;
+  }
+  if (unavailable == 0 || percent_of(unavailable, operations) <= kUnavailablePercentMax) return "";
+  return "Outside any fault, " + part_of(unavailable, operations) +
+         " operations were refused or timed out. The cluster or this machine was overloaded or "
+         "unhealthy. Lower --rate or raise --deadline.";
 }
 
 std::vector<std::string> run_warnings(const RunRecord& record) {

@@ -14,5 +14,8 @@ std::vector<std::string> run_warnings(const RunRecord& record);
 // Only those about an overloaded load generator or cluster. `runs` ran at the same time.
 std::vector<std::string> overload_warnings(const PlanOptions& plan,
                                            const std::vector<const WorkloadRun*>& runs);
+// A message if a workload in real time had many unavailable operations that no fault explains.
+// Otherwise it is empty.
+std::string outage_warning(const PlanOptions& plan, const WorkloadRun& run);
 
 }  // namespace capstan::lab

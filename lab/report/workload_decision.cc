@@ -68,6 +68,8 @@ Decision decide(const WorkloadReport& report) {
   }
   if (report.verdict() != Verdict::kYes)
     return {.text = "These runs give no answer, because a check failed or was undecided."};
+  if (std::ranges::any_of(report.columns, &WorkloadFigures::has_unplanned_outage))
+    return {.text = "These runs give no answer, because many operations failed outside any fault."};
   if (report.columns.front().invariants.empty() &&
       std::ranges::any_of(report.columns, &WorkloadFigures::lost_is_lower_bound)) {
     return {.text =

@@ -155,6 +155,10 @@ void WorkloadFigures::add(const Workload& workload, const PlanOptions& plan,
   for (const std::string& problem : run.problems) report(Verdict::kUnknown, problem);
   for (const std::string& warning : overload_warnings(plan, {&run}))
     warnings.push_back(deployment.label() + ": " + warning);
+  if (const std::string warning = outage_warning(plan, run); !warning.empty()) {
+    warnings.push_back(deployment.label() + ": " + warning);
+    has_unplanned_outage = true;
+  }
   if (unsupported.empty()) unsupported = run.unsupported;
   if (std::ranges::none_of(run.operations, &ExecutedOperation::served)) {
     guarantee = combine_verdicts(guarantee, Verdict::kUnknown);

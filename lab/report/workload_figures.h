@@ -49,6 +49,7 @@ struct WorkloadFigures {
   std::vector<std::string> problems = {};   // the reasons for any other verdict
   std::vector<std::string> warnings = {};
   std::string unsupported = {};
+  bool has_unplanned_outage = false;  // see outage_warning()
 
   void add(const Workload& workload, const PlanOptions& plan, const WorkloadRun& run);
 

@@ -33,11 +33,15 @@ void FaultTimeline::apply(const Transition& step, Micros origin, Micros now) {
   if (!step.injects && !step.inner) window.to = std::max(now, window.from);
   if (!step.inner) stages_[step.window] = step.injects ? Stage::kOrdered : Stage::kHealed;
   busy_ = true;
-  const auto done = [this, step, origin](std::string failure) {
+  const auto done = [this, step, origin, now](std::string failure) {
     busy_ = false;
     if (failure_.empty()) failure_ = std::move(failure);
-    if (!step.injects || step.inner) return;
-    windows_[step.window].from = nodes_.now() - origin;
+    if (step.inner) return;
+    FaultWindow& fault = windows_[step.window];
+    const Micros confirmed = nodes_.now() - origin;
+    (step.injects ? fault.injection : fault.healing) = confirmed - now;
+    if (!step.injects) return;
+    fault.from = confirmed;
     stages_[step.window] = Stage::kActive;
   };
   if ((window.fault != Fault::kPause && window.fault != Fault::kKill) || !nodes_.owns_processes()) {

@@ -72,6 +72,7 @@ struct FaultWindow {
   Fault fault = Fault::kCut;
   Sides sides = {};  // the fault hits the first side
   Micros from = 0, to = 0;
+  Micros injection = 0, healing = 0;  // the time from each order to its confirmation
   Micros length() const { return to - from; }
   bool contains(Micros time) const { return time >= from && time < to; }
 };

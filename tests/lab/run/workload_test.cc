@@ -132,6 +132,30 @@ TEST_CASE("workload: the answer is the fastest level that serves and keeps the i
   CHECK(decide(report).choice == nullptr);
 }
 
+TEST_CASE("workload: an outage that no fault explains gives a warning and no answer") {
+  const auto answers = [](Completion completion, const std::vector<FaultWindow>& faults) {
+    WorkloadRun run{
+        .operations = {executed_change(1, 0), executed_change(1, 6 * kSecond, completion)},
+        .history = {put("a", 0, 1)},
+        .faults = faults};
+    run.operations.front().outcome = Outcome::kOk;
+    WorkloadReport report{.plan = {.net = Network::kDeployed}};
+    WorkloadFigures& column = report.columns.emplace_back();
+    column.add({}, report.plan, run);
+    CHECK(report.verdict() == Verdict::kYes);
+    const bool has_answer = decide(report).choice != nullptr;
+    CHECK(column.warnings.empty() == has_answer);
+    return has_answer;
+  };
+  using enum Completion;
+  CHECK(!answers(kUnknown, {}));
+  CHECK(!answers(kRefused, {{.from = kSecond, .to = 2 * kSecond}}));
+  CHECK(answers(kConflict, {}));
+  CHECK(answers(kRefused, {{.from = kSecond, .to = 5 * kSecond}}));
+  CHECK(answers(kRefused, {{.from = kSecond, .to = 2 * kSecond, .healing = 4 * kSecond}}));
+  CHECK(answers(kRefused, {{.from = 7 * kSecond, .to = 9 * kSecond, .injection = 2 * kSecond}}));
+}
+
 TEST_CASE("workload: an overdraft fails every deployment but LWW, even if it is repaid") {
   const Workload bank{.data = {{.type = ValueType::kBounded, .initial = 10}},
                       .has_crdt_variant = true};
