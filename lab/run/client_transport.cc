@@ -2,6 +2,7 @@
 
 #include <variant>
 
+#include "lab/run/connection_pool.h"
 #include "net/http/json_api.h"
 #include "net/io/uv_loop.h"
 
@@ -11,10 +12,12 @@ namespace {
 class Connections {
  public:
   Connections(net::Loop& loop, std::vector<NodeAddress> nodes)
-      : loop_(loop),
-        nodes_(std::move(nodes)),
-        grpc_(nodes_.size()),
-        http_(net::HttpClient::create(loop)) {}
+      : loop_(loop), nodes_(std::move(nodes)), grpc_(nodes_.size()) {
+    http_.reserve(nodes_.size());
+    for (const NodeAddress& node : nodes_)
+      http_.push_back(node.tls ? std::make_unique<ConnectionPool>(loop)
+                               : net::HttpClient::create(loop));
+  }
 
   void ask(std::uint32_t node, ClientRequest request, Micros timeout, ClientCallback done) {
     const RequestBody& body = request.body;
@@ -54,13 +57,13 @@ class Connections {
       Result<net::ApiReply> got = net::decode_api_reply(response ? response->body : "");
       done(got ? client_reply(std::move(got->reply), got->write_id, with_details) : ClientReply());
     };
-    http_->call(nodes_[node].call("POST", "/api/v1/kv", json, timeout), std::move(reply));
+    http_[node]->call(nodes_[node].call("POST", "/api/v1/kv", json, timeout), std::move(reply));
   }
 
   net::Loop& loop_;
   std::vector<NodeAddress> nodes_;
   std::vector<std::unique_ptr<net::GrpcClient>> grpc_;
-  std::unique_ptr<net::HttpClient> http_;
+  std::vector<std::unique_ptr<net::HttpClient>> http_;
 };
 
 }  // namespace

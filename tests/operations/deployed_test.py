@@ -1,11 +1,18 @@
 """Tests `capstan compare --endpoints` on running clusters."""
 
+import contextlib
+import select
 import signal
+import socket
+import socketserver
 import subprocess
 import tempfile
+import threading
+import time
 
+from authority import Authority
 from cases import options
-from cluster import MODES, assert_equal, cluster_case, eventually_equal, main, wait_until
+from cluster import HOST, MODES, assert_equal, cluster_case, eventually_equal, main, wait_until
 from compare_command import Compare
 
 # The expected replies are those of Redis.
@@ -101,6 +108,59 @@ def only_the_flag_selects_a_cluster_and_mistakes_change_nothing(cluster):
     broken = {"w.lua": 'operation("a", 1, function() db.call("SET", "k", 1); error("stop") end)'}
     assert "w.lua:1: stop" in Compare("--workload=w.lua", endpoints, files=broken, code=2).text
     assert_untouched(cluster)
+
+
+class BusyProxy(socketserver.ThreadingTCPServer):
+    """Makes a node look busy: it accepts 20 connections per second, and stalls once under load."""
+
+    daemon_threads, request_queue_size = True, 1024
+
+    def __init__(self, node):
+        super().__init__((HOST, 0), None)
+        self.node, self.large_requests, self.stalled_until = node, 0, 0
+        threading.Thread(target=self.serve_forever, daemon=True).start()
+
+    def __exit__(self, *_):
+        self.shutdown()
+        self.server_close()
+
+    def get_request(self):
+        time.sleep(0.05)
+        return super().get_request()
+
+    def finish_request(self, client, _address):
+        with contextlib.suppress(OSError), socket.create_connection((HOST, self.node.port)) as node:
+            while data := (source := select.select([client, node], [], [])[0][0]).recv(65536):
+                if source is client and len(data) > 3000:
+                    self.large_requests += 1
+                    if self.large_requests == 10:
+                        self.stalled_until = time.monotonic() + 1.5
+                time.sleep(max(0, self.stalled_until - time.monotonic()))
+                (node if source is client else client).sendall(data)
+
+
+@cluster_case(on="cp", size=2, start=False)
+def tls_clients_recover_from_a_stall(cluster):
+    authority, (n1, n2) = Authority(cluster.directory), cluster.nodes
+    members = ",".join(f"{node}=http://{node.peer_address}" for node in cluster.nodes)
+    for node in cluster.nodes:
+        node.member_flags = [f"--initial-cluster={members}",
+                             f"--initial-advertise-peer-urls=http://{node.peer_address}"]
+    cluster.bootstrap()
+    prepare(cluster)
+    cluster.stop()
+    authority.serve_clients(cluster, authority.issue("server", "/CN=server"))
+    wait_until(lambda: all(authority.curl(node, "/readyz").endswith(" 200") for node in (n1, n2)))
+    script = """workload { duration = "6s", rate = 50 }
+                operation("get", 1, function() db.call("GET", string.rep("k", 3000)) end)"""
+    with BusyProxy(n2) as proxy:
+        run = Compare("--workload=w.lua", "--levels=ap-local", "--routing=pinned", "--history",
+                      f"--endpoints={n1.address},{HOST}:{proxy.server_address[1]}",
+                      f"--cacert={authority.file}", files={"w.lua": script})
+    assert run.json["ap"]["retries"] > 0, "the stall caused no timeout"
+    last = [op["result"] for op in run.operations("ap")
+            if op.get("node") == "n2" and op["start_us"] > 3_000_000]
+    assert last.count("acknowledged") > len(last) / 2, run.text
 
 
 main()
