@@ -371,15 +371,19 @@ void Engine::State::apply_remaining_commands() {
     if (!in.ok()) return halt_at(entry.index);
     if (Mutants::on(Mutant::kExpiryByApplyClock) && !leases.is_expired_locally(command)) continue;
     applying->offset = entry.data->size() - in.left();
-    const bool ended = ctx.task.start([this, command] {
+    const auto run = [this, command] {
       const Answerer self{ctx.actor, config.request_limits};
       applying->result = machine.apply(command, applying->entry.term, &self);
       // The next tick scans the expiry times, and would sort the new rows in one piece.
       while (SlicedTask::has_resumed() && !table.prepare_scan(Space::kOrder)) {
         SlicedTask::count_work(SlicedTask::kSliceWork);
       }
-    });
-    if (!ended) return;
+    };
+    if (!may_be_suspended(command)) {
+      run();
+    } else if (!ctx.task.start(run)) {
+      return;
+    }
   }
 }
 

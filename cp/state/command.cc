@@ -326,6 +326,14 @@ ByteView put_key_of(ByteView bytes) {
   return read_command_head(in, command) == Kind::kPut ? in.bytes() : ByteView();
 }
 
+bool may_be_suspended(ByteView bytes) {
+  Reader in(bytes);
+  Command command;
+  const Kind kind = read_command_head(in, command);
+  return kind == Kind::kTxn || kind == Kind::kTxnInOrder || kind == Kind::kDelete ||
+         kind == Kind::kLeaseRevoke || kind == Kind::kLeaseExpiry;
+}
+
 bool is_version_1_kind(ByteView bytes) {
   Reader in(bytes);
   Command command;

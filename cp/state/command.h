@@ -140,6 +140,9 @@ bool tells_wall(const Body& body) {
 std::optional<Command> decode_command(ByteView bytes);
 // The key of a put, without validation. It is empty for other commands.
 ByteView put_key_of(ByteView bytes);
+// Whether the command can be long and changes nothing but keys. No other command may run in slices,
+// because the node reads the users and the keyspace rules at any time.
+bool may_be_suspended(ByteView bytes);
 
 // True if the command has a format and a kind of cluster version 1, whatever its body holds.
 bool is_version_1_kind(ByteView bytes);

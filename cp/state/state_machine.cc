@@ -8,7 +8,6 @@
 #include "core/util/check.h"
 #include "core/util/coding.h"
 #include "core/util/hash.h"
-#include "core/util/sliced_task.h"
 #include "cp/raft/mutants.h"
 #include "cp/state/access.h"
 #include "cp/state/txn.h"
@@ -60,13 +59,6 @@ bool has_error(const ReplyBody& body) {
 bool has_budget(const Command& command) {
   return std::holds_alternative<TxnRequest>(command.body) ||
          std::holds_alternative<DeleteRangeRequest>(command.body);
-}
-
-// Only a command that changes nothing but keys may be suspended. The node reads the users and the
-// keyspace rules at any time.
-bool may_be_suspended(const Command& command) {
-  return has_budget(command) || std::holds_alternative<LeaseRevokeRequest>(command.body) ||
-         std::holds_alternative<LeaseExpiry>(command.body);
 }
 
 struct Row {
@@ -196,7 +188,6 @@ Applied StateMachine::apply(ByteView bytes, Term term, const Answerer* answerer)
     out.revision = revision();
     return out;
   }
-  const SlicedTask::Pin pin(!may_be_suspended(*command));
   if (!command->request_id.empty()) {
     if (auto before = recall(*command)) {
       if (!before->refusal) outcomes_.applied(command->id);
