@@ -91,9 +91,9 @@ Status ScriptRuntime::add_invariants(WorkloadRun& run) {
     for (const LuaValue& violation : as_list(as_list(invariant).at(1))) {
       const bool is_first = ++found.operations == 1;
       if (is_first) found.example = escape_controls(as_string(as_list(violation).at(0)));
-      for (const LuaValue& serial : as_list(as_list(violation).at(1))) {
+      for (bool names_key = true; const LuaValue& serial : as_list(as_list(violation).at(1))) {
         const ExecutedOperation& op = run.operations.at(as_number(serial) - 1);
-        keys.insert(op.key);
+        if (std::exchange(names_key, false)) keys.insert(op.key);
         if (is_first && found.causes.size() < kCausesMax) found.causes.push_back(op);
       }
     }

@@ -63,6 +63,14 @@ def double_bookings_match_a_recount():
 
 
 @case
+def quorum_counters_overdraw_in_every_seed():
+    column = example("transfers").json["ap_quorum_crdt"]
+    assert all(run["violations"] for run in column["runs"]), column["runs"]
+    overdrafts = column["invariants"][1]
+    assert 0 < overdrafts["keys"] <= overdrafts["violations"], overdrafts
+
+
+@case
 def check_verifies_every_history():
     files = {name: text for name, text in example("cart").files.items() if ".seed" not in name}
     for flag in "--workload=social-feed", "--type=register", "--type=bounded", "--type=set":
