@@ -61,8 +61,12 @@ inline std::string only_copy_is_lost() {
   world.replace_disk(0);
   world.cluster.wait(kSecond);
   world.cluster.net->drop = nullptr;
-  const auto alarm = [&] { return bool(world.cluster.node(1).machine()->lifecycle().data_loss()); };
-  return world.cluster.within(QuietCluster::kPatience, alarm) ? "" : "no alarm is raised";
+  // The fault log does not know of this loss, so the lifecycle oracle ends the run at the alarm.
+  world.cluster.wait(10 * kSecond);
+  const auto alarm = [&](int node) {
+    return world.cluster.node(node).machine()->lifecycle().data_loss().has_value();
+  };
+  return alarm(1) || alarm(2) ? "" : "no alarm is raised";
 }
 
 // A member stops gracefully while its peers need more than 5 s to fetch its writes.
