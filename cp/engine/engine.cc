@@ -549,7 +549,7 @@ void Engine::peer_disconnected(MemberId peer) { state_->raft.peer_disconnected(p
 bool Engine::ready() const {
   const State& s = *state_;
   if (s.halted || s.ctx.installing || s.ctx.stopping || s.members.removed()) return false;
-  if (s.raft.standing() != Standing::kNormal) return false;
+  if (s.raft.standing() != Standing::kNormal || s.quorum.unavailable()) return false;
   return s.raft.is_leader() ? s.raft.established() : s.quorum.hears_leader();
 }
 
