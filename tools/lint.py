@@ -33,7 +33,9 @@ class Linter:
 
 
 LINTERS = [
-    Linter("c++", "clang-tidy-19 --quiet -p build-lint", per_directory=True),
+    # doctest uses __COUNTER__, which Clang reports as an extension.
+    Linter("c++", "clang-tidy-22 --quiet -p build-lint --extra-arg=-Wno-c2y-extensions",
+           per_directory=True),
     Linter("c++", "clang-format-19 --dry-run --Werror"),
     Linter("lua", "luacheck --quiet --no-color --config tools/lint/luacheckrc"),
     Linter("shell", "shellcheck --external-sources"),
@@ -66,7 +68,7 @@ def defines_entry_point(path: Path) -> bool:
 def tidy_units(files: list[str]) -> list[list[str]]:
     """Returns clang-tidy arguments that check each directory as one translation unit.
 
-    Nearly all of clang-tidy's time goes into library headers, which the files share. A file that
+    Much of clang-tidy's time goes into library headers, which the files share. A file that
     defines a program's entry point is checked alone, because a unit can hold only one.
     """
     directories: dict[Path, list[str]] = {}

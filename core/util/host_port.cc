@@ -22,7 +22,7 @@ std::optional<HostPort> address_of(std::string_view text) {
 }
 
 std::string to_text(const HostPort& address) {
-  const bool v6 = address.host.find(':') != std::string::npos;
+  const bool v6 = address.host.contains(':');
   return (v6 ? "[" + address.host + "]" : address.host) + ":" + std::to_string(address.port);
 }
 

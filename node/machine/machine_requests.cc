@@ -99,8 +99,9 @@ Sequencing Machine::start(Request&& request, Answer answer, RequestObserver* obs
                              std::holds_alternative<LeaseGrantRequest>(body), now().monotonic};
   if (observer != nullptr) observer->begin(sample);
   request.levels = levels_.of(request, rule, snapshot->rules());
-  std::unique_ptr<Call> owned(
-      new Call{{sample, observer, rule.mode, rule.epoch, request.levels}, std::move(answer)});
+  auto owned = std::make_unique<Call>(
+      PendingRequests::Ticket{sample, observer, rule.mode, rule.epoch, request.levels},
+      std::move(answer));
   Call& call = *owned;
   call.to_founding_group =
       request.levels.empty() && is_for_founding_group(request, rule, config_.mode);
