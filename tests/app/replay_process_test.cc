@@ -8,6 +8,7 @@
 
 #include "lab/run/child_process.h"
 #include "node/admin/incident_log.h"
+#include "node/config/exit_codes.h"
 #include "tests/app/processes.h"
 
 namespace capstan::node {
@@ -26,6 +27,10 @@ TEST_CASE("replay: a recorded outage costs the same in its own mode, and nothing
     }
     return accepted;
   };
+  // The ports open before the cluster has formed.
+  for (const char* node : {"--node=n1", "--node=n2", "--node=n3"}) {
+    REQUIRE(cluster.run_until(kExitNotFound, {"get", "k0", node}).exit == kExitNotFound);
+  }
   CHECK(write_everywhere(3) == 9);
   REQUIRE(cluster.run({"lab", "cut", "n1", "/", "n2,n3"}).exit == 0);
   // Until it is felt: what is under way in that moment may end as unknown.
