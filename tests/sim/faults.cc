@@ -102,6 +102,18 @@ void Faults::crash_voter(int node) {
   });
 }
 
+// The writes that restore the salvaged rows are not durable yet.
+void Faults::crash_after_salvage(int node, bool has_salvage) {
+  if (has_salvage) salvaging_.insert(node);
+  if (has_salvage || salvaging_.erase(node) == 0 || !world_.rng.faults.chance(0.6)) return;
+  world_.after(some(0, options_.sync_max), [this, node] {
+    if (stopped_ || !nodes_.at(node).running()) return;
+    counters_.add("crashed after a salvage");
+    nodes_.at(node).crash(true);
+    restart_later(node, some(100, 5 * kMillisecond));
+  });
+}
+
 // It knows, and its disk does not: that hangs until the power is lost. When it is back, the log is
 // out of its reach.
 void Faults::fence_read(int node) {
@@ -141,6 +153,7 @@ void Faults::node_turned(int node) {
       nodes_.at(node).disk()->in_flight() == 0) {
     log_.end(node, Effect::kFilling);
   }
+  if (options_.salvage_crash && gossip != nullptr) crash_after_salvage(node, gossip->keeps_back());
   if (machine.knows_keyspaces()) {
     log_.end(node, Effect::kLoading);
   } else if (started_unfilled_.contains(node)) {

@@ -135,6 +135,7 @@ class Faults {
   void strike_move();
   void strike_elections();
   void crash_voter(int node);
+  void crash_after_salvage(int node, bool has_salvage);
   void cut_off_winner(int node);
   void strike_alarm();
   void clear_alarm();
@@ -154,7 +155,7 @@ class Faults {
   int cuts_made_ = 0;
   std::vector<Copy> copies_;
   std::optional<RestoreSource> restore_source_;
-  std::set<int> started_unfilled_;
+  std::set<int> started_unfilled_, salvaging_;
   std::uint64_t struck_ = 0;
   bool disks_were_lost_ = false, books_were_lost_ = false, disks_were_replaced_ = false;
   bool stopped_ = false;
