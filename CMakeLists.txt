@@ -103,6 +103,7 @@ capstan_unit(capstan_net http_reader FILES net/http/http_reader.cc)
 capstan_unit(capstan_net peer FILES net/io/*.cc net/peer/*.cc net/client/grpc_*.cc)
 capstan_unit(capstan_net http_client COLD FILES net/client/*.cc)
 capstan_unit(capstan_net http FILES net/http/*.cc)
+capstan_unit(capstan_net pubsub FILES net/pubsub/*.cc)
 capstan_unit(capstan_net server FILES net/*.cc LOCAL reasons:Row reasons:kRows service_claim:hex)
 
 capstan_library(capstan_node capstan_net PRIVATE PkgConfig::SODIUM PkgConfig::SYSTEMD)

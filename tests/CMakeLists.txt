@@ -99,6 +99,7 @@ if(NOT CAPSTAN_SANITIZE)
   capstan_library(capstan_planted_node capstan_planted)
   capstan_unit(capstan_planted_node machine FILES ../node/machine/*.cc
     ../node/server/backup_loader.cc LOCAL kFewRows)
+  capstan_unit(capstan_planted_node pubsub FILES ../net/pubsub/*.cc)
   capstan_unit(capstan_planted_node switches FILES sim/mutants.cc)
   target_compile_options(capstan_planted_node PRIVATE -O1)
   capstan_test_program(sim_planted LINK capstan_planted capstan_planted_node capstan_simulator

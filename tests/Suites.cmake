@@ -222,7 +222,7 @@ foreach(mode cp ap)
     COMMAND ${python} ${root}/tests/operations/extreme_test.py ${program} full/${mode})
 endforeach()
 foreach(name matrix lost_files disk_space ap_replica auth budget connections http network
-    permissions client figures workloads scripts replay bench lifecycle rollout orphans)
+    permissions client figures workloads scripts replay bench lifecycle rollout orphans sentinel)
   capstan_suite(operations/${name}_all LABELS integration long SECONDS 300
     REALTIME ${realtime_slots}
     COMMAND ${python} ${root}/tests/operations/${name}_test.py ${program} --all)
@@ -271,6 +271,8 @@ foreach(mode cp ap)
   capstan_suite(sim/${mode}_levels_2000 LABELS simulation long SECONDS 100 EXIT_CODE
     COMMAND $<TARGET_FILE:sim> --mode=${mode} --with=levels --seed=1 --count=2000 --jobs=${cores})
 endforeach()
+capstan_suite(sim/ap_salvage_500 LABELS simulation long SECONDS 40 EXIT_CODE
+  COMMAND $<TARGET_FILE:sim> --mode=ap --with=damage,salvage_crash --count=500 --jobs=${cores})
 capstan_suite(ap/schedules_50000 LABELS simulation long SECONDS 100 EXIT_CODE
   COMMAND $<TARGET_FILE:ap_schedules> 1 50000)
 capstan_suite(planted/sim LABELS mutants SECONDS 300

@@ -14,6 +14,7 @@
 #include "net/io/uv_loop.h"
 #include "net/io/uv_tcp.h"
 #include "net/io/uv_timer.h"
+#include "net/pubsub/broker.h"
 #include "net/resp/resp_commands.h"
 #include "net/resp/resp_server.h"
 
@@ -202,6 +203,7 @@ void Connection::on_bytes(ByteView bytes) {
   first_bytes_.append(bytes);
   choose_session(first_bytes_);
   if (session_) session_->set_arrival({service_, stream_->encrypted()});
+  if (session_) session_->set_address(stream_->remote());
   if (session_ && door_.context().options.users_by_certificate) {
     session_->known_as(stream_->certificate_name());
   }
@@ -474,6 +476,10 @@ std::vector<std::uint16_t> DoorImpl::ports() const {
 DoorCounts DoorImpl::counts() const {
   DoorCounts counts = context_.counts;
   counts.memory = context_.budget.usage();
+  if (context_.broker) {
+    counts.published = context_.broker->published();
+    counts.publish_dropped = context_.broker->dropped();
+  }
   for (const auto& [key, connection] : connections_) {
     const Protocol protocol = connection->protocol();
     if (protocol == Protocol::kResp) continue;  // these sessions count themselves, for INFO

@@ -38,6 +38,8 @@ std::string_view to_text(FrameKind kind) {
       return "version";
     case FrameKind::kLifecycle:
       return "lifecycle";
+    case FrameKind::kPubSub:
+      return "pubsub";
     case FrameKind::kCp:
       return "cp";
     case FrameKind::kAp:

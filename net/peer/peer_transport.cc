@@ -235,6 +235,7 @@ void PeerTransport::State::frame_of_link(Peer& peer, const Frame& frame) {
       return;
     }
     case FrameKind::kLifecycle:
+    case FrameKind::kPubSub:
       return events.on_frame(peer.address.id, frame.kind, frame.payload);
     case FrameKind::kCp:
     case FrameKind::kAp:
@@ -497,7 +498,7 @@ bool PeerTransport::send(MemberId to, FrameKind kind, std::string payload) {
     ++peer->counts.dropped_queue_full;
     return false;
   }
-  if (kind != FrameKind::kLifecycle) state_->spoke(*peer, peer->protocol_out);
+  if (kind == FrameKind::kCp || kind == FrameKind::kAp) state_->spoke(*peer, peer->protocol_out);
   state_->send_own(*peer, *peer->link, kind, std::move(payload));
   return true;
 }

@@ -54,7 +54,7 @@ std::string decimal_seconds(const timeval& time) {
 
 }  // namespace
 
-void say_hello(RespWriter& out, std::int64_t client_id) {
+void say_hello(RespWriter& out, std::int64_t client_id, const DoorContext& context) {
   out.map(7);
   say_pair(out, "server", "redis");  // clients look for it
   say_pair(out, "version", kRedisVersion);
@@ -63,7 +63,7 @@ void say_hello(RespWriter& out, std::int64_t client_id) {
   out.bulk("id");
   out.number(client_id);
   say_pair(out, "mode", "standalone");
-  say_pair(out, "role", "master");  // every node takes writes
+  say_pair(out, "role", context.handler.accepts_writes() ? "master" : "replica");
   out.bulk("modules");
   out.array(0);
 }
@@ -105,7 +105,9 @@ void say_info(RespWriter& out, const std::vector<std::string>& sections, const S
   info.field("evicted_keys", 0);
   info.field("evicted_clients", counts.evicted);
   info.section("Replication");
-  info.field("role", "master");
+  const bool accepts_writes = context.handler.accepts_writes();
+  info.field("role", accepts_writes ? "master" : "slave");
+  if (!accepts_writes) info.field("master_link_status", "down");
   info.field("connected_slaves", 0);
   info.section("CPU");
   rusage usage{};

@@ -11,7 +11,7 @@
 
 namespace capstan::net {
 
-void say_hello(RespWriter& out, std::int64_t client_id);
+void say_hello(RespWriter& out, std::int64_t client_id, const DoorContext& context);
 // INFO [section ...]. A field that Capstan does not measure is left out.
 void say_info(RespWriter& out, const std::vector<std::string>& sections, const StatusResult& status,
               const DoorContext& context);

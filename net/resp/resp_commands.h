@@ -70,6 +70,7 @@ struct RespCommand {
     kInMulti = 1,     // the handler also runs in a transaction, where it may queue the command
     kSubscribed = 2,  // RESP2 allows the command after SUBSCRIBE
     kDatabase = 4,    // the handler uses the selected database
+    kPublishes = 8,   // the command waits while a peer is behind with earlier messages
   };
   int flags = 0;
   // Set if the command can run in a batch. It has no arguments here.

@@ -11,7 +11,14 @@ namespace capstan::net {
 namespace {
 
 constexpr std::int64_t kOfStream = -1;
-constexpr std::string_view kOfKey = "__keyspace@0__:", kOfEvent = "__keyevent@0__:";
+constexpr std::string_view kOfKey = kKeyspaceChannels, kOfEvent = kKeyeventChannels;
+
+pubsub::Topic topic_of(ByteView name, bool pattern) {
+  using enum pubsub::Topic::Kind;
+  return {pattern ? kPattern : kChannel, std::string(name)};
+}
+
+std::size_t bytes_in_broker(ByteView name) { return 256 + 2 * name.size(); }
 
 bool wants_patterns(const RespArgs& args) { return args[0][0] == 'p' || args[0][0] == 'P'; }
 
@@ -34,7 +41,7 @@ void say_count(RespWriter& out, std::string_view what, const ByteView* name, std
 
 // ---- Subscriptions ------------------------------------------------------------------------------
 
-// Of which keys this may tell; nullopt: there is no such channel.
+// Of which keys this may tell; nullopt: it receives no notifications.
 std::optional<RespListener::Keys> RespListener::keys_of(ByteView name, bool pattern) {
   const std::string begins = pattern ? glob_prefix(name) : std::string(name);
   if (ByteView(begins).starts_with(kOfKey)) {
@@ -55,13 +62,8 @@ std::optional<std::string> RespListener::subscribe(const RespArgs& args, RespWri
   std::size_t bytes = bytes_;
   for (const ByteView name : std::span(args).subspan(1)) {
     std::optional<Keys> more = keys_of(name, pattern);
-    if (!more) {
-      return "ERR refused: '" + std::string(name.substr(0, 128)) +
-             "' is not a supported channel. Only keyspace notifications are available: "
-             "__keyspace@0__:KEY and __keyevent@0__:EVENT. To send a message, SET a key and "
-             "subscribe to its channel";
-    }
     bytes += name.size();
+    if (!more) continue;
     if (!keys) {
       keys = std::move(more);
       continue;
@@ -77,12 +79,16 @@ std::optional<std::string> RespListener::subscribe(const RespArgs& args, RespWri
            " patterns, with a total of " + std::to_string(kRespChannelBytesMax) +
            " bytes. Open another connection for more";
   }
-  if (!keys_ || keys->from != keys_->from || keys->to != keys_->to) {
-    if (auto no = watch(*keys)) return no;
+  if (keys && (!keys_ || keys->from != keys_->from || keys->to != keys_->to)) {
+    if (!stream_) stream_ = open_stream_();
+    if (auto no = watch(*keys)) {
+      if (watching_ == 0) stream_.reset();
+      return no;
+    }
     keys_ = std::move(keys);
   }
   for (const ByteView name : std::span(args).subspan(1)) {
-    if (names.emplace(name).second) bytes_ += name.size();
+    if (names.emplace(name).second) added(name, pattern);
     say_count(out, pattern ? "psubscribe" : "subscribe", &name,
               channels_.size() + patterns_.size());
   }
@@ -100,14 +106,63 @@ void RespListener::unsubscribe(const RespArgs& args, RespWriter& out) {
   RespArgs gone(args.begin() + 1, args.end());
   gone.insert(gone.end(), all.begin(), all.end());
   for (const ByteView name : gone) {
-    if (names.erase(std::string(name)) > 0) bytes_ -= name.size();
+    if (names.erase(std::string(name)) > 0) removed(name, pattern);
     say_count(out, pattern ? "punsubscribe" : "unsubscribe", &name,
               channels_.size() + patterns_.size());
   }
 }
 
-void RespListener::say_nothing_left(const RespArgs& args, RespWriter& out) {
-  RespListener(nullptr).unsubscribe(args, out);
+void RespListener::added(ByteView name, bool pattern) {
+  bytes_ += name.size();
+  if (keys_of(name, pattern)) ++watching_;
+  if (is_notification_channel(name)) return;
+  broker_.subscribe(topic_of(name, pattern), subscriber_);
+  broker_bytes_ += bytes_in_broker(name);
+}
+
+void RespListener::removed(ByteView name, bool pattern) {
+  bytes_ -= name.size();
+  if (keys_of(name, pattern) && --watching_ == 0) {
+    stream_.reset();
+    keys_.reset();
+    watches_.clear();
+    events_ = std::vector<WatchEvent>();
+    next_ = event_bytes_ = 0;
+  }
+  if (is_notification_channel(name)) return;
+  broker_.unsubscribe(topic_of(name, pattern), subscriber_);
+  broker_bytes_ -= bytes_in_broker(name);
+}
+
+RespListener::~RespListener() {
+  for (const std::string& name : channels_) removed(name, false);
+  for (const std::string& name : patterns_) removed(name, true);
+}
+
+std::optional<Refusal> RespListener::check(const RespArgs& args, Handler& node,
+                                           const Caller& caller) {
+  const bool pattern = wants_patterns(args);
+  for (const ByteView name : std::span(args).subspan(1)) {
+    if (keys_of(name, pattern)) continue;
+    if (name.starts_with("__keyspace@") || name.starts_with("__keyevent@")) {
+      return Refusal{Reason::kInvalid,
+                     "refused: only database 0 exists. Use __keyspace@0__:KEY or "
+                     "__keyevent@0__:EVENT"};
+    }
+    if (auto refusal = check_subscribe(node, caller, name, pattern)) return refusal;
+  }
+  return std::nullopt;
+}
+
+bool RespListener::has_lost_quorum(const Handler& node) const {
+  if (!node.has_lost_quorum()) return false;
+  const auto is_cp = [&](const std::string& name) {
+    return !is_notification_channel(name) && !is_sentinel_channel(name) &&
+           node.mode_of(name) == Mode::kCp;
+  };
+  return (keys_ && node.mode_of(keys_->from) == Mode::kCp) ||
+         std::ranges::any_of(channels_, is_cp) ||
+         std::ranges::any_of(patterns_, is_cp, glob_prefix);
 }
 
 // ---- What happens -------------------------------------------------------------------------------
@@ -169,7 +224,7 @@ std::optional<std::string> RespListener::take(WatchMessage message) {
 
 std::optional<std::string> RespListener::tell(RespWriter& out, const std::string& said,
                                               std::size_t bytes) {
-  while (said.size() < bytes) {
+  while (stream_ && said.size() < bytes) {
     if (next_ < events_.size()) {
       tell(events_[next_++], out);
       continue;
@@ -189,19 +244,9 @@ void RespListener::tell(const WatchEvent& event, RespWriter& out) const {
 }
 
 void RespListener::publish(const std::string& channel, ByteView text, RespWriter& out) const {
-  if (channels_.contains(channel)) {
-    out.push(3);
-    out.bulk("message");
-    out.bulk(channel);
-    out.bulk(text);
-  }
+  if (channels_.contains(channel)) write_message(out, nullptr, channel, text);
   for (const std::string& pattern : patterns_) {
-    if (!matches_glob(pattern, channel)) continue;
-    out.push(4);
-    out.bulk("pmessage");
-    out.bulk(pattern);
-    out.bulk(channel);
-    out.bulk(text);
+    if (matches_glob(pattern, channel)) write_message(out, &pattern, channel, text);
   }
 }
 

@@ -4,8 +4,8 @@
 //   __keyspace@0__:KEY     what became of this key         "set", "del", "expired", ...
 //   __keyevent@0__:EVENT   to which key that has happened
 //
-// There are no other channels, see docs/design-notes.md. All subscriptions share one watch, so that
-// what they hear is in order; its range holds the keys of all of them.
+// These subscriptions share one watch, so that their events are in order. Its range holds the keys
+// of all of them. The listener registers every other channel and pattern with the broker.
 #pragma once
 
 #include <cstddef>
@@ -18,7 +18,7 @@
 #include <string>
 
 #include "core/api/watch.h"
-#include "net/resp/resp_commands.h"
+#include "net/resp/resp_channels.h"
 
 namespace capstan::net {
 
@@ -28,18 +28,30 @@ inline constexpr std::size_t kRespPatternsMax = 100;  // each may repeat every e
 
 class RespListener {
  public:
-  explicit RespListener(std::unique_ptr<WatchStream> stream) : stream_(std::move(stream)) {}
+  using OpenStream = std::function<std::unique_ptr<WatchStream>()>;
+
+  // `broker` and `subscriber` outlive the listener.
+  RespListener(pubsub::Broker& broker, pubsub::Subscriber& subscriber, OpenStream open_stream)
+      : broker_(broker), subscriber_(subscriber), open_stream_(std::move(open_stream)) {}
+  RespListener(const RespListener&) = delete;
+  ~RespListener();
+
+  // Checks the names of a SUBSCRIBE or PSUBSCRIBE that the watch does not check.
+  static std::optional<Refusal> check(const RespArgs& args, Handler& node, const Caller& caller);
+  // Whether a subscription depends on a quorum that the node has lost.
+  bool has_lost_quorum(const Handler& node) const;
 
   // SUBSCRIBE or PSUBSCRIBE with these names: what the client is told if it cannot be; then nothing
   // has changed.
   std::optional<std::string> subscribe(const RespArgs& args, RespWriter& out);
   // UNSUBSCRIBE or PUNSUBSCRIBE: of these, or of all.
   void unsubscribe(const RespArgs& args, RespWriter& out);
-  static void say_nothing_left(const RespArgs& args, RespWriter& out);
 
   bool empty() const { return channels_.empty() && patterns_.empty(); }
+  std::size_t channel_count() const { return channels_.size(); }
+  std::size_t pattern_count() const { return patterns_.size(); }
   std::size_t memory_bytes() const {
-    return bytes_ + 64 * (channels_.size() + patterns_.size()) + event_bytes_;
+    return bytes_ + 64 * (channels_.size() + patterns_.size()) + event_bytes_ + broker_bytes_;
   }
 
   // Appends what is to be told, about `bytes` of it. An error: it was the last.
@@ -55,7 +67,15 @@ class RespListener {
   void tell(const WatchEvent& event, RespWriter& out) const;
   void publish(const std::string& channel, ByteView text, RespWriter& out) const;
 
-  std::unique_ptr<WatchStream> stream_;
+  void added(ByteView name, bool pattern);
+  void removed(ByteView name, bool pattern);
+
+  pubsub::Broker& broker_;
+  pubsub::Subscriber& subscriber_;
+  std::size_t broker_bytes_ = 0;
+  const OpenStream open_stream_;
+  std::size_t watching_ = 0;             // subscriptions that need the stream
+  std::unique_ptr<WatchStream> stream_;  // null while there are none
   std::set<std::string> channels_, patterns_;
   std::size_t bytes_ = 0;  // of their names
   std::optional<Keys> keys_;

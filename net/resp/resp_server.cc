@@ -46,6 +46,14 @@ std::string_view word_of(Outcome outcome, Reason reason) {
   }
 }
 
+// Another node may be able to serve the request.
+bool is_node_failure(const Reply& reply) {
+  if (reply.reason == Reason::kShuttingDown) return true;
+  const std::string_view word = word_of(reply.outcome, reply.reason);
+  return reply.mode == Mode::kCp &&
+         (word == "CLUSTERDOWN" || word == "UNKNOWN" || reply.reason == Reason::kTimeout);
+}
+
 bool is_good(const Reply& reply) {
   return reply.outcome == Outcome::kOk || reply.outcome == Outcome::kOkLocal;
 }
@@ -71,6 +79,7 @@ std::optional<std::string> command_error(const Reply& reply) {
 
 void RespSession::receive(ByteView bytes) {
   if (deaf_) return;
+  last_input_ = context().now;
   std::size_t used = 0;
   if (unread_.empty()) {
     used = read(bytes);
@@ -144,6 +153,10 @@ std::size_t RespSession::run_some(std::span<const RespRequest> requests) {
   if (args.empty()) return 1;
   const RespCommand* command = find_resp_command(args[0]);
   if (!may_start(command, args)) return 0;
+  if (command != nullptr && (command->flags & RespCommand::kPublishes) != 0 && !may_publish()) {
+    return 0;
+  }
+  last_command_ = command;
   if (command != nullptr && command->borrowed && !multi_ && !listener_ && !other_database_) {
     Batch batch(*this, *command, requests);
     context().handler.run_batch(caller(token_), epoch_, batch);
@@ -235,6 +248,11 @@ std::string RespSession::error_of(const Reply& reply) {
   return out;
 }
 
+void RespSession::refuse(Refusal refusal) {
+  const Reply reply = refused(std::move(refusal));
+  if (!is_node_failure(reply) || !fail_over(next_slot())) reject(error_of(reply));
+}
+
 void RespSession::finish(Slot& slot, std::size_t from) {
   slot.ready = true;
   hold_output(slot.said, from);
@@ -298,6 +316,7 @@ void RespSession::wrote(Reply&& reply) {
 
 void RespSession::answer(std::uint64_t number, Reply& reply) {
   CAPSTAN_ASSERT(number >= first_ && number - first_ < pipe_.size());
+  if (!is_good(reply) && is_node_failure(reply) && fail_over(number)) return;
   const Slot& slot = pipe_[number - first_];
   const bool writes = slot.writes;
   std::optional<std::string> error;
@@ -356,7 +375,7 @@ void RespSession::produce(std::string& out, std::size_t room) {
 
 // What is ready, in order.
 void RespSession::give(std::string& out, std::size_t end) {
-  while (out.size() < end && !pipe_.empty() && pipe_.front().ready) {
+  while (out.size() < end && !pipe_.empty() && pipe_.front().ready && first_ < end_slot_) {
     if (std::string& said = pipe_.front().said; !said.empty()) {
       const ByteView rest = ByteView(said).substr(sent_, end - out.size());
       out += rest;
@@ -398,16 +417,16 @@ void RespSession::block(PopCommand command) {
 void RespSession::advance_blocked() {
   if (!blocked_ || account().closed()) return;
   if ((deaf_ || input_ended_) && blocked_->is_waiting()) {
-    // The commands behind it are dropped, because they may rely on its result.
-    const bool stops = std::exchange(deaf_, true);
-    held_up_ = false;
-    return unblock([&](RespWriter& out) {
-      out.error(stops ? "UNBLOCKED the node is closing this connection. Nothing was popped"
-                      : "UNBLOCKED the client closed its connection. Nothing was popped");
-    });
+    return abandon_blocked(deaf_ ? "UNBLOCKED the node is closing this connection"
+                                 : "UNBLOCKED the client closed its connection");
+  }
+  if (blocked_->is_waiting() && context().handler.has_lost_quorum() &&
+      context().handler.mode_of(blocked_->command().keys.front()) == Mode::kCp) {
+    return abandon_blocked("CLUSTERDOWN this node has no quorum");
   }
   if (blocked_->has_timed_out(context().now)) {
     const std::string error = blocked_->obstacle();
+    if (!error.empty() && fail_over(blocked_slot_)) return blocked_.reset();
     return unblock([&](RespWriter& out) { error.empty() ? out.null_array() : out.error(error); });
   }
   std::optional<TxnRequest> next = blocked_->next_request();
@@ -429,6 +448,9 @@ void RespSession::advance_blocked() {
          reply.reason == Reason::kNotLeader || reply.reason == Reason::kLeaderLost);
     if (lacks_quorum && pop.retry_later(error_of(reply))) return;
     if (!is_good(reply)) {
+      if (is_node_failure(reply) && self->fail_over(self->blocked_slot_)) {
+        return self->blocked_.reset();
+      }
       self->unblock([&](RespWriter& out) { out.error(error_of(reply)); });
     } else if (const auto result = pop.on_result(std::get<TxnResult>(std::move(reply.body)))) {
       self->unblock([&](RespWriter& out) { pop.command().write_reply(out, *result); });
@@ -437,6 +459,13 @@ void RespSession::advance_blocked() {
     }
     if (writes) self->wrote(std::move(reply));
   });
+}
+
+void RespSession::abandon_blocked(std::string_view error) {
+  deaf_ = true;
+  held_up_ = false;
+  if (!input_ended_ && fail_over(blocked_slot_)) return blocked_.reset();
+  unblock([&](RespWriter& out) { out.error(std::string(error) + ". Nothing was popped"); });
 }
 
 void RespSession::unblock(const std::function<void(RespWriter&)>& write) {

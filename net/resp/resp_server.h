@@ -18,6 +18,9 @@ namespace capstan::net {
 inline constexpr std::size_t kRespPipelineMax = 1024;          // asked and not yet answered
 inline constexpr std::size_t kRespWaitingBytes = 1024 * 1024;  // of answers; then it asks no more
 inline constexpr std::size_t kRespHeardBytes = 64 * 1024;      // of messages, ahead of the client
+// A subscriber is closed if its unsent output exceeds this fraction of the client memory. The
+// default is 32 MiB, as in Redis.
+inline constexpr std::size_t kSubscriberMemoryShare = 8;
 
 std::shared_ptr<Session> make_resp_session(DoorContext& context, std::function<void()> wake);
 

@@ -7,6 +7,7 @@
 
 #include "core/util/check.h"
 #include "core/util/limits.h"
+#include "engine/auth.h"
 #include "net/resp/resp_about.h"
 #include "net/resp/resp_absent.h"
 #include "net/resp/resp_flush.h"
@@ -95,12 +96,15 @@ std::span<const RespCommand> RespSession::connection_commands() {
       connection_command<&RespSession::multi>("multi", 1, kInMulti),
       connection_command<&RespSession::ping>("ping", -1, kInMulti | kSubscribed),
       connection_command<&RespSession::listen, true>("psubscribe", -2, kSubscribed),
-      connection_command<&RespSession::publish>("publish", 3),
+      connection_command<&RespSession::publish>("publish", 3, kInMulti | kPublishes),
+      connection_command<&RespSession::describe_channels>("pubsub", -2),
       connection_command<&RespSession::listen, false>("punsubscribe", -1, kSubscribed),
       connection_command<&RespSession::quit>("quit", -1, kInMulti | kSubscribed),
       connection_command<&RespSession::reset>("reset", 1, kInMulti | kSubscribed),
+      connection_command<&RespSession::role>("role", 1, kInMulti),
       connection_command<&RespSession::scan, '\0'>("scan", -2, kDatabase),
       connection_command<&RespSession::select>("select", 2, kInMulti),
+      connection_command<&RespSession::sentinel>("sentinel", -2),
       connection_command<&RespSession::describe, say_slowlog>("slowlog", -2),
       connection_command<&RespSession::scan, 's'>("sscan", -3, kDatabase, 1),
       connection_command<&RespSession::listen, true>("subscribe", -2, kSubscribed),
@@ -367,12 +371,6 @@ void RespSession::scan(const RespArgs& args, char type) {
   question(ask_to_scan(args, type, context().resp_cursors), Kind::kRead);
 }
 
-void RespSession::publish(const RespArgs&) {
-  say_error(
-      "ERR refused: PUBLISH is not supported, because subscribers on unreachable nodes would "
-      "miss the message. Not sent. SET a key to notify subscribers of __keyspace@0__:KEY");
-}
-
 void RespSession::wait(const RespArgs& args) { question(ask_to_wait(args, in_log_at_)); }
 
 void RespSession::dbsize(const RespArgs&) {
@@ -389,66 +387,9 @@ void RespSession::info(const RespArgs& args) {
       });
 }
 
-void RespSession::client(const RespArgs& args) {
-  if (is_word(args[1], "setname") && args.size() == 3) {
-    if (std::ranges::any_of(args[2], [](char c) { return c < '!' || c > '~'; })) {
-      return say_error("ERR Client names cannot contain spaces, newlines or special characters.");
-    }
-    name_ = args[2].substr(0, 256);
-    return say_ok();
-  }
-  if (is_word(args[1], "getname"))
-    return say([&](RespWriter& out) {
-      if (name_.empty()) return out.null();
-      out.bulk(name_);
-    });
-  if (is_word(args[1], "setinfo")) return say_ok();  // a library tells its name and version
-  if (is_word(args[1], "id")) return say([this](RespWriter& out) { out.number(id_); });
-  say_error("ERR CLIENT supports only SETNAME, GETNAME, SETINFO and ID");
-}
-
 void RespSession::question(std::expected<RespQuestion, std::string> asked, Kind kind) {
   if (!asked) return say_error(std::move(asked.error()));
   ask(kind, std::move(asked->body), std::move(asked->say));
-}
-
-// [P]SUBSCRIBE, [P]UNSUBSCRIBE
-void RespSession::listen(const RespArgs& args, bool begins) {
-  if (begins && !listener_) {
-    WatchOptions options;
-    options.key_events = true;
-    options.caller = caller(token_);
-    options.ready = [weak = weak_from_this()] {
-      if (const auto self = std::static_pointer_cast<RespSession>(weak.lock())) self->wake();
-    };
-    listener_.emplace(context().handler.watch(std::move(options)));
-  }
-  say([&](RespWriter& out) {
-    if (!listener_) return RespListener::say_nothing_left(args, out);
-    if (!begins) return listener_->unsubscribe(args, out);
-    if (const auto no = listener_->subscribe(args, out)) out.error(*no);
-  });
-  if (listener_ && listener_->empty()) listener_.reset();
-}
-
-// Puts what it has subscribed to behind the answers that are there, unless many wait. Was there
-// anything?
-bool RespSession::hear() {
-  if (!listener_ || deaf_ || input_ended_ || output_bytes() >= kRespHeardBytes) return false;
-  if (!account().admit_output()) return false;
-  std::string said;
-  RespWriter out(said, version_);
-  const std::optional<std::string> end = listener_->tell(out, said, kRespHeardBytes);
-  if (end) {
-    out.error(*end);
-    listener_.reset();
-    deaf_ = true;
-  }
-  if (said.empty()) return false;
-  Slot& slot = pipe_.emplace_back();
-  slot.said = std::move(said);
-  finish(slot);
-  return true;
 }
 
 // CAPSTAN ...: what Redis's requests and replies have no place for.
@@ -495,6 +436,7 @@ void RespSession::set_or_show_consistency(const RespArgs& args) {
 
 void RespSession::auth(std::string user, std::string password, Say then) {
   token_.clear();
+  user_ = user.substr(0, kAuthNameMax);
   ask(Kind::kSession, AuthenticateRequest{std::move(user), std::move(password)},
       [this, then = std::move(then)](RespWriter& out, Reply& reply) mutable {
         token_ = std::move(std::get<AuthenticateResult>(reply.body).token);
@@ -520,9 +462,9 @@ void RespSession::hello(const RespArgs& args) {
     }
   }
   if (args.size() > 1) version_ = args[1] == "3" ? 3 : 2;
-  if (!login) return say([this](RespWriter& out) { say_hello(out, id_); });
+  if (!login) return say([this](RespWriter& out) { say_hello(out, id_, context()); });
   auth(std::move(login->first), std::move(login->second),
-       [this](RespWriter& out, Reply&) { say_hello(out, id_); });
+       [this](RespWriter& out, Reply&) { say_hello(out, id_, context()); });
 }
 
 }  // namespace capstan::net

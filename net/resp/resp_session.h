@@ -1,6 +1,6 @@
 // One connection of the Redis protocol. What clients ask is answered in their order; what they have
-// subscribed to is told in between. The code stands in resp_server.cc (bytes in, answers out) and
-// resp_session.cc (commands).
+// subscribed to is told in between. The code stands in resp_server.cc (bytes in, answers out),
+// resp_session.cc (commands), resp_subscriber.cc (pub/sub) and resp_connection.cc (lifetime).
 #pragma once
 
 #include <climits>
@@ -19,6 +19,7 @@
 #include "core/api/reply.h"
 #include "core/api/request.h"
 #include "net/resp/resp_blocked_pop.h"
+#include "net/resp/resp_clients.h"
 #include "net/resp/resp_commands.h"
 #include "net/resp/resp_listener.h"
 #include "net/resp/resp_text.h"
@@ -27,24 +28,24 @@
 
 namespace capstan::net {
 
-class RespSession final : public Session, public std::enable_shared_from_this<RespSession> {
+class RespSession final : public Session,
+                          public pubsub::Subscriber,
+                          public std::enable_shared_from_this<RespSession> {
  public:
-  RespSession(DoorContext& door, std::function<void()> wake)
-      : Session(door, std::move(wake)), id_(++door.counts.accepted_resp) {
-    ++door.counts.open_resp;
-  }
-  ~RespSession() override { --context().counts.open_resp; }
+  RespSession(DoorContext& door, std::function<void()> wake);
+  ~RespSession() override;
 
+  void set_address(const std::string& remote) override { address_ = remote; }
+  void on_message(const pubsub::Topic& topic, ByteView channel, ByteView payload) override;
   void receive(ByteView bytes) override;
   void produce(std::string& out, std::size_t room) override;
-  bool finished() const override { return (deaf_ || (input_ended_ && !held_up_)) && pipe_.empty(); }
+  bool finished() const override {
+    return (deaf_ || (input_ended_ && !held_up_)) && (pipe_.empty() || first_ >= end_slot_);
+  }
   bool end_input() override { return input_ended_ = true; }
   bool full() const override { return held_up_ && unread_.size() > 64 * 1024; }
   void shut() override;
-  void tick() override {
-    advance_blocked();
-    if (yields_since_) wake();
-  }
+  void tick() override;
   std::size_t requests_in_flight() const override { return pipe_.size() + joined_commands_; }
 
   // The rows of the command table that have a handler.
@@ -53,6 +54,7 @@ class RespSession final : public Session, public std::enable_shared_from_this<Re
  private:
   class Batch;                                            // net/resp/resp_batch.h
   static constexpr std::size_t kJoinedBytes = 16 * 1024;  // of replies that share a buffer
+  static constexpr std::uint64_t kNoEndSlot = UINT64_MAX;
   static constexpr std::string_view kWatchNeedsCp =
       "ERR refused: WATCH requires CP mode. In AP mode another replica could accept a "
       "conflicting write concurrently. MULTI without WATCH is supported";
@@ -107,6 +109,18 @@ class RespSession final : public Session, public std::enable_shared_from_this<Re
     spoilt_ = multi_;
     say_error(std::move(text));
   }
+  void refuse(Refusal refusal);
+
+  // Ends the connection after the replies of the earlier slots.
+  void close_before(std::uint64_t slot);
+  std::uint64_t next_slot() const { return first_ + pipe_.size(); }
+  // Closes the connection of a Sentinel client in place of this reply. Returns false for others.
+  bool fail_over(std::uint64_t slot);
+  void detect_sentinel_client();
+  std::string host() const { return address_.substr(0, address_.rfind(':')); }
+  std::string_view user() const { return token_.empty() ? certificate_name() : user_; }
+  pubsub::Broker& broker() const { return *context().broker; }
+  bool may_publish();
 
   // What a request is answered with: at once, or when the node has answered `body`.
   template <class Write>
@@ -138,8 +152,18 @@ class RespSession final : public Session, public std::enable_shared_from_this<Re
   void block(PopCommand command);
   void advance_blocked();
   void unblock(const std::function<void(RespWriter&)>& write);
+  // Ends the wait and the connection. The later commands may rely on its result, so none runs.
+  void abandon_blocked(std::string_view error);
 
   // Commands of the connection itself.
+  void sentinel(const RespArgs& args);
+  void role(const RespArgs& args);
+  void describe_channels(const RespArgs& args);
+  ClientInfo client_info() const;
+  std::expected<std::vector<RespSession*>, std::string> select_clients(
+      const std::expected<ClientFilter, std::string>& filter);
+  void list_clients(const RespArgs& args);
+  void kill_clients(const RespArgs& args);
   void client(const RespArgs& args);
   void capstan(const RespArgs& args);
   void set_or_show_consistency(const RespArgs& args);
@@ -177,6 +201,15 @@ class RespSession final : public Session, public std::enable_shared_from_this<Re
   }
 
   const std::int64_t id_;
+  std::string address_, user_;
+  const Micros opened_ = context().now;
+  Micros last_input_ = opened_;
+  const RespCommand* last_command_ = nullptr;
+  bool fails_over_ = context().options.redis_failover;
+  int detection_ticks_ = 10;  // for which the client can still be recognised as a Sentinel client
+  bool awaits_broker_ = false;
+  std::uint64_t end_slot_ = kNoEndSlot;  // the first one that is not sent
+
   std::string unread_;
   bool held_up_ = false;    // there is a whole request in it that must wait
   std::size_t budget_ = 0;  // drawn for it

@@ -95,6 +95,7 @@ class ClientAccount final : public ReplyGate {
   void detach();
   // The connection must end. Until then it must discard new input and replies.
   bool closed() const { return closed_; }
+  void close();
   const MemoryUsage& usage() const { return usage_; }
 
   // A negative size releases memory.
@@ -144,7 +145,6 @@ class ClientAccount final : public ReplyGate {
   Obstacle obstacle() const { return waits_for_output_ ? output_obstacle() : request_obstacle(); }
   void wait();
   void leave_readers();
-  void close();
 
   ClientBudget* budget_;  // null: detached
   std::function<void()> wake_;

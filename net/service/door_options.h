@@ -18,6 +18,10 @@
 #include "net/service/method.h"
 #include "net/service/reasons.h"
 
+namespace capstan::pubsub {
+class Broker;
+}
+
 namespace capstan::net {
 
 class TlsContext;
@@ -49,6 +53,8 @@ struct DoorOptions {
   Micros first_word_timeout = 10 * kSecond;                 // from accept to knowing the protocol
   Micros http_request_timeout = 10 * kSecond;  // from a request's first byte to its last
   Micros http_idle_timeout = 120 * kSecond;    // a kept-alive connection without a request
+  std::shared_ptr<pubsub::Broker> broker = {};  // null: messages stay within this listener
+  bool redis_failover = false;                  // treat all Redis clients as Sentinel clients
 };
 
 // For /metrics and tests.
@@ -69,6 +75,7 @@ struct DoorCounts {
   std::uint64_t buffered_bytes = 0;     // incomplete requests
   std::uint64_t waiting_out_bytes = 0;  // replies not yet handed to a socket
   std::uint64_t evicted = 0;            // connections closed by the memory budget
+  std::uint64_t published = 0, publish_dropped = 0;
   MemoryUsage memory = {};
 };
 

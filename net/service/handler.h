@@ -24,6 +24,7 @@
 #include "core/util/cluster_version.h"
 #include "core/util/time.h"
 #include "core/util/types.h"
+#include "net/service/topology.h"
 
 namespace capstan::net {
 
@@ -122,6 +123,12 @@ class Handler {
 
   // True if this node has a Raft log and is not in contact with a leader.
   virtual bool lacks_leader() const { return false; }
+  // True if that has lasted longer than an election.
+  virtual bool has_lost_quorum() const { return false; }
+  virtual Mode mode_of(ByteView /*key*/) const { return Mode::kCp; }
+  // In the default keyspace.
+  virtual bool accepts_writes() const { return true; }
+  virtual Topology topology() { return {}; }
 
   // These keys will be asked for next, up to Memtable::kExpectedMax: what stands under them may
   // come from memory meanwhile.

@@ -8,6 +8,7 @@
 
 #include <cstddef>
 #include <functional>
+#include <map>
 #include <memory>
 #include <string>
 #include <utility>
@@ -24,6 +25,7 @@
 
 namespace capstan::net {
 
+class RespSession;
 class WaitQueues;
 
 // What all sessions of a door share.
@@ -40,6 +42,8 @@ struct DoorContext {
   std::weak_ptr<WaitQueues> wait_queues = {};  // owned by the clients that are blocked
   std::shared_ptr<LeaderWaits> leader_waits = std::make_shared<LeaderWaits>(handler);
   ReplyBuffers reply_buffers = {};
+  std::shared_ptr<pubsub::Broker> broker = options.broker;
+  std::map<std::int64_t, RespSession*> resp_sessions = {};  // by client ID
 
   // Bytes of incomplete requests are drawn from one budget. False: it is used up.
   bool take_buffer(std::size_t bytes) {
@@ -96,6 +100,7 @@ class Session {
 
   // Whose certificate the connection showed; before the first byte.
   void known_as(std::string certificate_name) { certificate_name_ = std::move(certificate_name); }
+  virtual void set_address(const std::string& /*remote*/) {}
   void set_arrival(Arrival arrival) { arrival_ = arrival; }
   Arrival arrival() const { return arrival_; }
 
@@ -160,6 +165,7 @@ class Session {
 
   DoorContext& context() { return context_; }
   const DoorContext& context() const { return context_; }
+  const std::string& certificate_name() const { return certificate_name_; }
   void wake() { wake_(); }
   // Who asks with this token, or with none.
   Caller caller(std::string token) const {

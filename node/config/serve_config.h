@@ -76,6 +76,8 @@ struct ServeConfig {
   std::size_t max_learners = 1;
   std::string jwt_key = {};  // empty: simple tokens (engine/token.h)
   std::vector<std::string> cors = {}, host_whitelist = {};
+  std::string sentinel_name = "mymaster";
+  bool redis_failover = false;
   std::size_t max_clients = kConnectionsMax;
   std::size_t max_client_memory = net::kClientMemoryDefault;
   Micros max_clock_offset = kDefaultMaxClockOffset;

@@ -15,6 +15,7 @@
 
 #include "net/service/handler.h"
 #include "node/server/etcd_snapshot_backup.h"
+#include "node/server/failover_monitor.h"
 #include "node/server/monitor.h"
 #include "node/server/passwords.h"
 
@@ -37,6 +38,8 @@ class ClientService final : public net::Handler {
   // A multi-step call submits its next request while the listener writes replies, after the machine
   // has ended its turn. That request must not wait for a tick, so it starts the next turn at once.
   void set_turn_ended(bool ended) { turn_ended_ = ended; }
+  // Call this ten times a second.
+  void tick() { failover_.tick(); }
 
   Sequencing handle(Request&& request, Answer answer) override;
   void run_batch(Caller&& caller, Epoch epoch, CommandBatch& batch) override;
@@ -44,6 +47,10 @@ class ClientService final : public net::Handler {
   ClusterVersion cluster_version() const override { return machine_.versions().active; }
   std::optional<Mode> default_mode() const override { return machine_.rules().own().mode; }
   bool lacks_leader() const override;
+  bool accepts_writes() const override { return machine_.can_commit(); }
+  Mode mode_of(ByteView key) const override { return machine_.rules().of(key).mode; }
+  bool has_lost_quorum() const override { return failover_.has_lost_quorum(); }
+  net::Topology topology() override { return failover_.refresh(); }
   void expect(std::span<const ByteView> keys) override { machine_.expect(keys); }
   std::unique_ptr<WatchStream> watch(WatchOptions options) override {
     return machine_.watch(std::move(options));
@@ -80,6 +87,8 @@ class ClientService final : public net::Handler {
   RequestMetrics& metrics_;
   IncidentLog* incidents_;
   Passwords passwords_{loop_};
+  FailoverMonitor failover_{machine_, *peers_.broker(), config_.sentinel_name,
+                            [this] { return monitor_.health().ready; }};
   bool turn_ended_ = false;
 };
 

@@ -81,6 +81,10 @@ void client_metrics(MetricsWriter& out, const net::DoorCounts& clients, std::siz
               "Client connections refused because the limit was reached.", clients.turned_away);
   out.counter("capstan_client_connections_evicted_total",
               "Client connections closed to stay within the memory limit.", clients.evicted);
+  out.counter("capstan_pubsub_published_total", "Messages that clients published on this node.",
+              clients.published);
+  out.counter("capstan_pubsub_dropped_total", "Messages not sent to a peer that had stalled.",
+              clients.publish_dropped);
   out.gauge("capstan_client_memory_max_bytes", "Memory limit for all client connections.",
             memory_max);
   for (const auto& [use, name] : {std::pair{net::MemoryUse::kInput, "input"},
@@ -276,6 +280,9 @@ void peer_metrics(MetricsWriter& out, const StatusResult& status, const net::Pee
     out.traffic("capstan_peer_bytes_total", "Replication traffic in bytes.", counts.bytes_in,
                 counts.bytes_out, kind_label);
   }
+  const net::KindCounts& relayed = links.kinds[static_cast<std::size_t>(net::FrameKind::kPubSub)];
+  out.traffic("capstan_pubsub_peer_bytes_total", "Pub/sub traffic between nodes in bytes.",
+              relayed.bytes_in, relayed.bytes_out);
   std::uint64_t own_in = 0, own_out = 0;
   for (std::size_t kind = 0; kind < static_cast<std::size_t>(net::FrameKind::kCp); ++kind) {
     own_in += links.kinds[kind].bytes_in;

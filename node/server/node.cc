@@ -259,7 +259,11 @@ Status Node::Parts::open_ports() {
     machine->tick();
     monitor->tick();
   });
-  maintenance.every(kMaintenanceInterval, [this] { maintain_stores(); });
+  maintenance.every(kMaintenanceInterval, [this] {
+    maintain_stores();
+    clients->tick();
+    peers.broker()->tick(loop.now().monotonic);
+  });
 
   net::PeerOptions links = members.peer_options(stores.identity(), *machine);
   links.handshakes_max = descriptors().peer_handshakes;
@@ -289,6 +293,8 @@ Status Node::Parts::open_ports() {
     if (const auto at = endpoint_of(url)) front.names.push_back(at->host);
   }
   front.names.insert(front.names.end(), config.host_whitelist.begin(), config.host_whitelist.end());
+  front.broker = peers.broker();
+  front.redis_failover = config.redis_failover;
   front.cors = config.cors;
   front.restricts_hosts = !config.host_whitelist.empty();
   front.listen = door_addresses(config);
@@ -381,6 +387,7 @@ void Node::stop(std::function<void()> done) {
 
 void Node::Parts::begin_turn(Now now) {
   clients->set_turn_ended(false);
+  peers.begin_turn();
   machine->begin_turn(now);
 }
 
@@ -388,6 +395,7 @@ void Node::Parts::end_turn() {
   // what became durable while this turn read its sockets need not wait for the next
   stores.deliver();
   machine->end_turn();
+  peers.end_turn();
   store_default_switch();
   follow_members();
   clients->set_turn_ended(true);

@@ -34,6 +34,7 @@ std::vector<net::PeerAddress> link_addresses(const std::vector<Member>& members)
 Status PeerBridge::open(net::PeerOptions options, Machine& machine, IncidentLog* incidents) {
   CAPSTAN_ASSERT(!transport_);
   machine_ = &machine;
+  pubsub_.attach(machine);
   incidents_ = incidents;
   usual_tls_ = options.usual_tls();
   auto opened = net::PeerTransport::open(loop_, std::move(options), *this);
@@ -90,6 +91,8 @@ void PeerBridge::on_frame(MemberId from, net::FrameKind kind, ByteView payload) 
   };
   if (kind == net::FrameKind::kCp) {
     take(net::decode_cp(payload));
+  } else if (kind == net::FrameKind::kPubSub) {
+    if (!pubsub_.receive(from, payload)) ++bad_messages_;
   } else if (kind == net::FrameKind::kLifecycle) {
     machine_->receive(from, LifecycleMessage{std::string(payload)});
   } else {
@@ -104,6 +107,7 @@ void PeerBridge::on_connected(const PeerGreeting& peer) {
   machine_->describes_itself(peer.member, std::move(state.name), std::move(state.client_urls));
   if (incidents_) incidents_->hears(names_[peer.disk], true, loop_.now().wall);
   machine_->peer_connected(peer);
+  pubsub_.peer_connected(peer.member);
 }
 
 void PeerBridge::on_disconnected(MemberId peer, const std::string& /*why*/) {
@@ -113,6 +117,7 @@ void PeerBridge::on_disconnected(MemberId peer, const std::string& /*why*/) {
     incidents_->hears(lost.name, false, loop_.now().wall - silent);
   }
   machine_->peer_disconnected(peer);
+  broker()->link_down(peer);
 }
 
 std::string PeerBridge::on_http_get(std::string_view path) {

@@ -16,6 +16,7 @@
 #include "net/peer/peer_transport.h"
 #include "node/admin/incident_log.h"
 #include "node/machine/machine.h"
+#include "node/server/pubsub_bridge.h"
 
 namespace capstan::node {
 
@@ -28,6 +29,10 @@ class PeerBridge final : public PeerSender, public net::PeerEvents {
   void close() { transport_.reset(); }
   // Null unless the bridge is open.
   net::PeerTransport* transport() const { return transport_.get(); }
+
+  const std::shared_ptr<pubsub::Broker>& broker() const { return pubsub_.broker(); }
+  void begin_turn() { pubsub_.begin_turn(); }
+  void end_turn() { pubsub_.end_turn(*transport_); }
 
   void send(MemberId to, PeerMessage message) override;
   // Call this after each membership change.
@@ -64,6 +69,7 @@ class PeerBridge final : public PeerSender, public net::PeerEvents {
   std::string on_http_get(std::string_view path) override;
 
   net::Loop& loop_;
+  PubSubBridge pubsub_{loop_};
   Machine* machine_ = nullptr;
   IncidentLog* incidents_ = nullptr;
   std::map<NodeId, std::string> names_;

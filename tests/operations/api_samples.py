@@ -106,7 +106,15 @@ bounded.add|bounded.take <bounded> <number>
 bounded.get <bounded>
 multi|exec|discard|unwatch|quit|reset|time|dbsize|info|command|ping|hello
 subscribe|psubscribe|unsubscribe|punsubscribe {<channel>}
-publish <channel> <value>
+subscribe {<string>}
+psubscribe {<key_pattern>}
+publish <string> <value>
+pubsub NUMSUB {<string>}
+pubsub CHANNELS <pattern>
+role
+sentinel SENTINELS <name>
+client LIST ID {<count>}
+client KILL ADDR <name>
 auth <user> <password>
 hello 2 SETNAME <name>
 ping|echo <value>

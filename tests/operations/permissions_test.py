@@ -42,16 +42,17 @@ def table(*rows):
 # Connection commands, Capstan's own writes, and writes that are stricter than in Redis.
 REDIS_NEEDS = table(
     (PUBLIC, "auth hello ping echo quit reset select client command config time multi exec discard "
-             "unwatch publish unsubscribe punsubscribe slowlog latency"),
+             "unwatch unsubscribe punsubscribe slowlog latency role sentinel"),
     (ROOT, "flushdb flushall"),
     (LOGIN, "dbsize info wait"),
-    (READ, "watch scan hscan sscan zscan subscribe psubscribe"),
+    (READ, "watch scan hscan sscan zscan subscribe psubscribe pubsub"),
     (WRITE, "json.set json.merge json.del json.forget json.clear mv.set flag.enable flag.disable "
-            "rw.add rw.rem rw.clear"),
+            "rw.add rw.rem rw.clear publish"),
     (BOTH, "json.numincrby max.set min.set bounded.add bounded.take setnx msetnx"),
 ) | {"scan <cursor> TYPE hash": READ_ALL, "zadd <zset> INCR <float> <member>": BOTH,
      "capstan OUTCOME": PUBLIC, "capstan EXPLAIN <key>": READ, "capstan KEYSPACE <key>": LOGIN,
-     "capstan TOKEN": LOGIN}
+     "capstan TOKEN": LOGIN, "pubsub CHANNELS <pattern>": LOGIN,
+     "client LIST ID {<count>}": LOGIN, "client KILL ADDR <name>": LOGIN}
 
 ROUTE_NEEDS = table(
     (PUBLIC, "/ /web/{file} /health /livez /readyz /version /metrics /api/v1/status /api/v1/lab "

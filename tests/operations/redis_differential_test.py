@@ -25,9 +25,9 @@ DIFFERENCES_MAX = 30
 # Commands without a form in redis_generator.py, which the scenarios below send.
 SCENARIO_COMMANDS = set("multi exec discard watch hello reset quit dbsize subscribe psubscribe "
                         "unsubscribe punsubscribe".split())
-ALWAYS_REFUSED = {"cp": {"publish"},
-                  "ap": set("publish watch setnx msetnx hsetnx renamenx lpushx rpushx".split())}
-ALWAYS_FAILS = {"auth"}  # neither server has a password
+ALWAYS_REFUSED = {"cp": set(),
+                  "ap": set("watch setnx msetnx hsetnx renamenx lpushx rpushx".split())}
+ALWAYS_FAILS = {"auth", "sentinel"}  # neither server has a password, and Redis is not a Sentinel
 
 _CONTENTS = {b"string": [b"get"], b"hash": [b"hgetall"], b"set": [b"smembers"],
              b"zset": [b"zrange", b"0", b"-1", b"WITHSCORES"], b"list": [b"lrange", b"0", b"-1"]}

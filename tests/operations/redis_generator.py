@@ -128,6 +128,9 @@ _FORMS = """
 0.5 wait 0 1
 0.5 auth <value>
 0.5 publish channel <value>
+0.5 pubsub NUMSUB channel
+0.5 role
+0.5 sentinel MASTER unknown
 """
 
 # Each type has its own keys, which its commands use most of the time.

@@ -61,6 +61,11 @@ CORRECTIONS = [
     Correction(
         "The permission test requires a sample of every operation, including later ones",
         edits={V0_2: [
+            ("operations/api_samples.py", "publish <channel> <value>",
+             "publish <channel> <value>\npubsub NUMPAT\nrole\nsentinel SENTINELS <name>"),
+            ("operations/permissions_test.py", " slowlog latency",
+             " slowlog latency role sentinel"),
+            ("operations/permissions_test.py", "dbsize info wait", "dbsize info wait pubsub"),
             ("operations/api_samples.py", '("keyspace_create", ',
              '("keyspace_configure", {"prefix": "<keyspace>", "consistency": "default"}), '
              '("keyspace_create", '),

@@ -104,10 +104,10 @@ TEST_CASE("resp listener: version 2 leaves few commands, version 3 all, with mes
   CHECK(script.after({{"k", "set"}}) == ">3|$7|message|$16|__keyspace@0__:k|$3|set|");
 }
 
-TEST_CASE("resp listener: other channels and messages of clients are refused, with the way out") {
+TEST_CASE("resp listener: the channels of other databases are refused") {
   ListeningScript script;
-  for (const char* line : {"subscribe news", "psubscribe news.*", "subscribe __keyspace@1__:k",
-                           "subscribe __keyspace@0__:k news", "publish news hello"}) {
+  for (const char* line : {"subscribe __keyspace@1__:k", "psubscribe __keyevent@1__:*",
+                           "subscribe __keyspace@0__:k __keyspace@1__:k"}) {
     CAPTURE(line);
     const std::string said = script.line(line);
     CHECK(said.starts_with("-ERR refused: "));

@@ -1,0 +1,107 @@
+#include "net/resp/resp_channels.h"
+
+#include <span>
+#include <utility>
+#include <vector>
+
+namespace capstan::net {
+namespace {
+
+std::optional<Refusal> check_channel(const Handler& node, ByteView name, ByteView key) {
+  if (name.size() > kChannelNameBytesMax) {
+    return Refusal{Reason::kTooLarge, "refused: a channel name or pattern must not exceed " +
+                                          std::to_string(kChannelNameBytesMax) + " bytes"};
+  }
+  if (node.cluster_version() < ClusterVersion::k3) {
+    return Refusal{Reason::kNotSupported,
+                   "refused: pub/sub requires cluster version 3, which becomes active when all "
+                   "members are upgraded"};
+  }
+  if (!node.has_lost_quorum() || node.mode_of(key) == Mode::kAp) return std::nullopt;
+  return Refusal{Reason::kNoQuorum, "refused: this node has no quorum. Use another node."};
+}
+
+void write_channel_names(RespWriter& out, ByteView pattern, Handler& node, const Caller& caller,
+                         const pubsub::Broker& broker) {
+  GlobMatcher glob{std::string(pattern)};
+  std::vector<ByteView> names;
+  for (const ByteView name : broker.names(pubsub::Topic::Kind::kChannel)) {
+    if (glob.matches(name) && !check_receive(node, caller, name)) names.push_back(name);
+  }
+  if (glob.exceeded()) return out.error(GlobMatcher::limit_error());
+  out.array(names.size());
+  for (const ByteView name : names) out.bulk(name);
+}
+
+}  // namespace
+
+bool is_notification_channel(ByteView name) {
+  return name.starts_with(kKeyspaceChannels) || name.starts_with(kKeyeventChannels);
+}
+
+bool is_sentinel_channel(ByteView name) {
+  return name == kSwitchChannel || name == "+slave-reconf-done" || name == "+replica-reconf-done";
+}
+
+std::optional<Refusal> check_publish(Handler& node, const Caller& caller, ByteView channel) {
+  if (is_notification_channel(channel) || is_sentinel_channel(channel)) {
+    return Refusal{Reason::kInvalid, "refused: only the server publishes to this channel"};
+  }
+  PutRequest put;
+  put.key = channel;
+  if (auto refusal = node.denied(caller, std::move(put))) return refusal;
+  return check_channel(node, channel, channel);
+}
+
+std::optional<Refusal> check_subscribe(Handler& node, const Caller& caller, ByteView name,
+                                       bool is_pattern) {
+  if (is_sentinel_channel(name)) return std::nullopt;
+  KeyRange keys{std::string(name), ""};
+  if (is_pattern && glob_prefix(name) != name) {
+    keys = range_of_glob(name);
+    if (keys.key.empty()) keys.key.push_back('\0');
+    if (keys.end.empty()) keys.end.push_back('\0');
+  }
+  if (auto refusal = node.denied(caller, RangeRequest{.range = keys})) return refusal;
+  return check_channel(node, name, keys.key);
+}
+
+std::optional<Refusal> check_receive(Handler& node, const Caller& caller, ByteView channel) {
+  if (is_sentinel_channel(channel)) return std::nullopt;
+  return node.denied(caller, RangeRequest{.range = {std::string(channel), ""}});
+}
+
+std::optional<Refusal> write_pubsub(RespWriter& out, const RespArgs& args, Handler& node,
+                                    const Caller& caller, const pubsub::Broker& broker) {
+  using enum pubsub::Topic::Kind;
+  if (auto refusal = node.denied(caller, StatusRequest{.needs_login = true})) return refusal;
+  if (is_word(args[1], "channels") && args.size() <= 3) {
+    write_channel_names(out, args.size() == 3 ? args[2] : "*", node, caller, broker);
+  } else if (is_word(args[1], "numpat") && args.size() == 2) {
+    out.number(std::ssize(broker.names(kPattern)));
+  } else if (is_word(args[1], "numsub")) {
+    const auto channels = std::span(args).subspan(2);
+    for (const ByteView channel : channels) {
+      if (auto refusal = check_receive(node, caller, channel)) return refusal;
+    }
+    out.array(2 * channels.size());
+    for (const ByteView channel : channels) {
+      out.bulk(channel);
+      out.number(static_cast<std::int64_t>(broker.count({kChannel, std::string(channel)})));
+    }
+  } else {
+    out.error("ERR PUBSUB supports only CHANNELS [pattern], NUMSUB [channel ...] and NUMPAT");
+  }
+  return std::nullopt;
+}
+
+void write_message(RespWriter& out, const std::string* pattern, ByteView channel,
+                   ByteView payload) {
+  out.push(pattern != nullptr ? 4 : 3);
+  out.bulk(pattern != nullptr ? "pmessage" : "message");
+  if (pattern != nullptr) out.bulk(*pattern);
+  out.bulk(channel);
+  out.bulk(payload);
+}
+
+}  // namespace capstan::net

@@ -1,0 +1,163 @@
+"""Sentinel discovery, and the failover of stock Redis clients."""
+
+import contextlib
+import itertools
+import subprocess
+import threading
+import time
+from pathlib import Path
+
+import redis
+from redis.sentinel import Sentinel
+
+from cluster import (DEADLINE, MODES, Cluster, assert_equal, case, cluster_case, eventually_equal,
+                     main, wait_until)
+
+
+def primary_at(node, name="mymaster"):
+    address = node.redis("SENTINEL", "GET-MASTER-ADDR-BY-NAME", name, login=False)
+    return address and ":".join(address)
+
+
+def agreed_primary(nodes, name="mymaster"):
+    return wait_until(lambda: [node for node in nodes
+                               if {primary_at(x, name) for x in nodes} == {node.address}],
+                      "one primary")[0]
+
+
+class Queue:
+    """Records the jobs that a client library has sent and received."""
+
+    def __init__(self):
+        self.sent, self.received, self.errors = [], [], []
+
+    def wait_for_a_new_job(self):
+        newest = len(self.sent)  # it may be in flight already
+        deadline = time.monotonic() + DEADLINE
+        while not self.received or self.received[-1] <= newest:
+            assert not self.errors, self.errors
+            assert time.monotonic() < deadline, "the queue did not resume"
+            time.sleep(0.01)
+
+
+@contextlib.contextmanager
+def ioredis(nodes, queue):
+    def read():
+        for event, job in map(str.split, process.stdout):
+            getattr(queue, event).append(int(job))
+        queue.errors.append("the client exited")
+
+    script = Path(__file__).with_name("sentinel_worker.cjs")
+    with subprocess.Popen(["node", script, *(str(node.port) for node in nodes)],
+                          stdout=subprocess.PIPE, text=True) as process:
+        reader = threading.Thread(target=read)
+        reader.start()
+        try:
+            yield
+        finally:
+            process.kill()
+            reader.join()
+
+
+@contextlib.contextmanager
+def redis_py(nodes, queue):
+    stopped = threading.Event()
+
+    def produce(client):
+        client.rpush("redis_py/jobs", len(queue.sent))
+        queue.sent.append(len(queue.sent))
+        stopped.wait(0.02)
+
+    def consume(client):
+        queue.received.append(int(client.blmove("redis_py/jobs", "redis_py/done", 0)))
+
+    def repeat(step):
+        client = Sentinel([(node.host, node.port) for node in nodes]).master_for("mymaster")
+        while not stopped.is_set():
+            try:
+                step(client)
+            except redis.ConnectionError:
+                stopped.wait(0.02)
+            except redis.RedisError as error:
+                queue.errors.append(error)
+
+    for step in produce, consume:
+        threading.Thread(target=repeat, args=[step], daemon=True).start()
+    try:
+        yield
+    finally:
+        stopped.set()
+
+
+@cluster_case([ioredis, redis_py], [1, 10], on="cp", sample=lambda _library, rounds: rounds == 1)
+def a_queue_survives_the_loss_of_its_primary(cluster, library, rounds):
+    faults = {"kill": lambda node: node.kill(), "isolation": cluster.partition,
+              "stop": lambda node: node.stop()}
+    queue, outages = Queue(), dict.fromkeys(faults, 0)
+    with library(cluster.nodes, queue):
+        for _, fault in itertools.product(range(rounds), faults):
+            leader = agreed_primary(cluster.nodes)
+            for node in cluster.others(leader):  # so that the fault strikes the client's node
+                node.redis("CLIENT", "KILL", "TYPE", "normal")
+            queue.wait_for_a_new_job()
+            start = time.monotonic()
+            faults[fault](leader)
+            queue.wait_for_a_new_job()
+            outages[fault] = max(outages[fault], round(time.monotonic() - start, 2))
+            cluster.heal()
+            cluster.start()
+        acknowledged = set(queue.sent)
+        queue.wait_for_a_new_job()
+    done = wait_until(lambda: leader.redis("LRANGE", f"{library.__name__}/done", 0, -1))
+    assert_equal(acknowledged - set(map(int, done)), set())
+    print(f"  {len(acknowledged)} jobs; longest outages in seconds: {outages}")
+
+
+@cluster_case(MODES, flags=["--sentinel-name=shop"], auth=True)
+def the_nodes_agree_on_a_primary_and_announce_the_next(cluster, mode):
+    if mode == "cp":
+        wait_until(lambda: agreed_primary(cluster.nodes, "shop") is cluster.leader())
+    first = agreed_primary(cluster.nodes, "shop")
+    observer = cluster.others(first)[0]
+    assert_equal(primary_at(observer, "mymaster"), None)
+    client = redis.Redis(observer.host, observer.port)
+    assert_equal({row["port"] for row in client.sentinel_sentinels("shop")},
+                 {node.port for node in cluster.others(observer)})
+    assert_equal(client.sentinel_slaves("shop"), [])
+    assert_equal(client.sentinel_master("shop")["num-other-sentinels"], 2)
+
+    events = observer.connect(login=False)
+    events.send_command("SUBSCRIBE", "+switch-master")
+    events.read_response()
+    first.kill()
+    second = agreed_primary(cluster.running(), "shop")
+    while not (event := events.read_response()[2]).endswith(f"{second.host} {second.port}"):
+        pass
+    assert event.startswith(f"shop {first.host} ") and len(event.split()) == 5, event
+
+
+@case
+def a_node_without_a_quorum_is_not_a_master():
+    with Cluster("cp", start=False) as cluster:
+        plain, closing, _ = cluster.nodes
+        closing.flags.append("--redis-failover")
+        cluster.bootstrap()
+        eventually_equal(lambda: plain.redis("ROLE"), ["master", 0, []])
+        for node in plain, closing:
+            cluster.partition(node)
+            eventually_equal(lambda: node.redis("ROLE")[0], "slave")
+            assert "role:slave" in node.redis("INFO", "replication")
+        error, pong = plain.pipeline([("SET", "k", 1), ("PING",)], check=False)
+        assert_equal((str(error).split()[0], pong), ("CLUSTERDOWN", "PONG"))
+
+        connection = closing.connect()
+        connection.send_packed_command(connection.pack_commands([("PING",), ("SET", "k", 1)]))
+        assert_equal(connection.read_response(), "PONG")
+        with contextlib.suppress(redis.ConnectionError):
+            raise AssertionError(f"got a reply: {connection.read_response()}")
+        eventually_equal(lambda: primary_at(plain), None)
+        cluster.heal()
+        eventually_equal(lambda: plain.redis("ROLE")[0], "master")
+
+
+main()
