@@ -13,7 +13,7 @@ from cluster import (CP_IN_AP, DEADLINE, MODES, NEWEST_VERSION, PLACEMENTS, Clus
                      placements_of)
 from load import Load
 from model import Model
-from old_release import RELEASES, V0_2
+from old_release import RELEASES, V0_1, V0_2
 
 SCRIPT = old_release.ROOT / "deploy" / "rolling-upgrade"
 HOLD = ["--max-cluster-version=1"]
@@ -52,8 +52,8 @@ def versions(cluster):
     return [node.status().get("cluster_version", 1) for node in cluster.nodes]
 
 
-def upgrade_under_load(mode, auth, old_program, old_flags, old_version):
-    old, new = install(old_program, old_flags), install(options.program, [])
+def upgrade_under_load(mode, auth, old_program, old_flags, old_version, new_flags=()):
+    old, new = install(old_program, old_flags), install(options.program, list(new_flags))
     with Cluster(mode, placements_of(mode), program=old_program, flags=old_flags,
                  auth=auth) as cluster:
         eventually_equal(lambda: versions(cluster), [old_version] * 3)
@@ -115,8 +115,11 @@ def from_version_2(mode):
 
 @case(RELEASES, MODES, ["no_auth", "auth"], sample=lambda *_: False)
 def from_release(release, mode, auth):
-    upgrade_under_load(mode, auth == "auth", old_release.program(release), [],
-                       release.cluster_version)
+    # Release 0.1.0 deletes the TTLs of CP keyspaces when it wins an election (docs/upgrade.md). A
+    # stall of the test machine must not cause one.
+    flags = ["--election-timeout=2000"] if (release, mode) == (V0_1, "ap") else []
+    upgrade_under_load(mode, auth == "auth", old_release.program(release), flags,
+                       release.cluster_version, flags)
 
 
 @case([V0_2], MODES, sample=lambda *_: False)
