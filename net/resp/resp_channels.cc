@@ -7,18 +7,17 @@
 namespace capstan::net {
 namespace {
 
-std::optional<Refusal> check_channel(const Handler& node, ByteView name, ByteView key) {
+std::optional<Refusal> check_channel(const Handler& node, ByteView name) {
   if (name.size() > kChannelNameBytesMax) {
     return Refusal{Reason::kTooLarge, "refused: a channel name or pattern must not exceed " +
                                           std::to_string(kChannelNameBytesMax) + " bytes"};
   }
   if (node.cluster_version() < ClusterVersion::k3) {
     return Refusal{Reason::kNotSupported,
-                   "refused: pub/sub requires cluster version 3, which becomes active when all "
-                   "members are upgraded"};
+                   "refused: pub/sub requires cluster version 3, which becomes active when a new "
+                   "cluster has formed, or when all members are upgraded"};
   }
-  if (!node.has_lost_quorum() || node.mode_of(key) == Mode::kAp) return std::nullopt;
-  return Refusal{Reason::kNoQuorum, "refused: this node has no quorum. Use another node."};
+  return std::nullopt;
 }
 
 void write_channel_names(RespWriter& out, ByteView pattern, Handler& node, const Caller& caller,
@@ -50,7 +49,9 @@ std::optional<Refusal> check_publish(Handler& node, const Caller& caller, ByteVi
   PutRequest put;
   put.key = channel;
   if (auto refusal = node.denied(caller, std::move(put))) return refusal;
-  return check_channel(node, channel, channel);
+  if (auto refusal = check_channel(node, channel)) return refusal;
+  if (!node.has_lost_quorum() || node.mode_of(channel) == Mode::kAp) return std::nullopt;
+  return Refusal{Reason::kNoQuorum, "refused: this node has no quorum. Use another node."};
 }
 
 std::optional<Refusal> check_subscribe(Handler& node, const Caller& caller, ByteView name,
@@ -63,7 +64,7 @@ std::optional<Refusal> check_subscribe(Handler& node, const Caller& caller, Byte
     if (keys.end.empty()) keys.end.push_back('\0');
   }
   if (auto refusal = node.denied(caller, RangeRequest{.range = keys})) return refusal;
-  return check_channel(node, name, keys.key);
+  return check_channel(node, name);
 }
 
 std::optional<Refusal> check_receive(Handler& node, const Caller& caller, ByteView channel) {

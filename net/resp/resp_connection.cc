@@ -32,8 +32,8 @@ void RespSession::tick() {
   if (yields_since_) wake();
   if (!listener_ || deaf_ || !listener_->has_lost_quorum(context().handler)) return;
   listener_.reset();
-  refuse({Reason::kNoQuorum, "this node has no quorum. Subscribe on another node."});
-  deaf_ = true;
+  deaf_ = true;  // libraries cannot handle an error that answers no command
+  wake();
 }
 
 // ---- Failover -----------------------------------------------------------------------------------

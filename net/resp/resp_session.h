@@ -35,7 +35,10 @@ class RespSession final : public Session,
   RespSession(DoorContext& door, std::function<void()> wake);
   ~RespSession() override;
 
-  void set_address(const std::string& remote) override { address_ = remote; }
+  void set_address(const std::string& remote) override {
+    address_ = remote;
+    detect_sentinel_client();
+  }
   void on_message(const pubsub::Topic& topic, ByteView channel, ByteView payload) override;
   void receive(ByteView bytes) override;
   void produce(std::string& out, std::size_t room) override;

@@ -45,6 +45,8 @@ void RespSession::describe_channels(const RespArgs& args) {
 void RespSession::listen(const RespArgs& args, bool begins) {
   if (begins) {
     if (auto refusal = RespListener::check(args, context().handler, caller(token_))) {
+      // Libraries subscribe again after a disconnect, but not after an error.
+      if (refusal->reason == Reason::kRecovering) return close_before(next_slot());
       return refuse(*std::move(refusal));
     }
   }

@@ -47,7 +47,7 @@ class ClientService final : public net::Handler {
   ClusterVersion cluster_version() const override { return machine_.versions().active; }
   std::optional<Mode> default_mode() const override { return machine_.rules().own().mode; }
   bool lacks_leader() const override;
-  bool accepts_writes() const override { return machine_.can_commit(); }
+  bool accepts_writes() const override { return failover_.accepts_writes(); }
   Mode mode_of(ByteView key) const override { return machine_.rules().of(key).mode; }
   bool has_lost_quorum() const override { return failover_.has_lost_quorum(); }
   net::Topology topology() override { return failover_.refresh(); }

@@ -20,6 +20,10 @@ std::optional<HostPort> client_tcp_address(const Member& member) {
 
 }  // namespace
 
+bool FailoverMonitor::is_witness() const {
+  return machine_.cp_engine() != nullptr && machine_.cp_engine()->is_witness();
+}
+
 bool FailoverMonitor::lacks_quorum() const {
   return machine_.log() != nullptr && !machine_.log()->ready();
 }
@@ -40,7 +44,7 @@ void FailoverMonitor::tick() {
 }
 
 net::Topology FailoverMonitor::refresh() {
-  const bool ready = machine_.can_commit() && is_ready_();
+  const bool ready = accepts_writes() && is_ready_();
   broker_.set_ready(ready);
   const cp::Engine* log = machine_.rules().own().mode == Mode::kCp ? machine_.log() : nullptr;
   net::Topology topology{service_, {}};
@@ -56,8 +60,15 @@ net::Topology FailoverMonitor::refresh() {
                               .ready = self ? ready : broker_.is_ready(member.id),
                               .leader = log != nullptr && log->raft().leader() == member.id});
   }
+  // A witness has no pub/sub links, so it knows only the leader.
+  if (is_witness() && !lacks_quorum()) {
+    for (net::Topology::Node& node : topology.nodes) {
+      node.connected = true;
+      node.ready = node.leader;
+    }
+  }
   // A node can be unready and still serve, for example with a full disk.
-  if (topology.primary() == nullptr && machine_.can_commit()) {
+  if (topology.primary() == nullptr && accepts_writes()) {
     for (net::Topology::Node& node : topology.nodes) node.ready = node.self;
   }
   if (const net::Topology::Node* primary = topology.primary()) {

@@ -30,8 +30,10 @@ class FailoverMonitor {
   net::Topology refresh();
   // Whether the Raft quorum has been missing for longer than an election takes.
   bool has_lost_quorum() const;
+  bool accepts_writes() const { return machine_.can_commit() && !is_witness(); }
 
  private:
+  bool is_witness() const;
   bool lacks_quorum() const;
 
   const Machine& machine_;

@@ -125,10 +125,11 @@ def only_cp_waits_and_subscriptions_end_with_the_quorum(cluster, placement):
     ending, lasting = listen(cp), listen(ap)
     eventually_equal(lambda: "blocked_clients:2" in node.redis("INFO"), True)
     cluster.partition(node)
-    for connection in ending:
-        assert_equal([error_word(x) for x in replies_until_closed(connection)], ["CLUSTERDOWN"])
-    for command in ("PUBLISH", cp + "news", "x"), ("SUBSCRIBE", cp + "news"):
-        assert_equal(error_word(node.redis(*command, check=False)), "CLUSTERDOWN")
+    # Libraries expect no error on a subscription, and do not repeat a refused one.
+    assert_equal([[error_word(x) for x in replies_until_closed(one)] for one in ending],
+                 [[], [], ["CLUSTERDOWN"]])
+    assert_equal(replies_until_closed(subscribe(node, cp + "news")), [])
+    assert_equal(error_word(node.redis("PUBLISH", cp + "news", "x", check=False)), "CLUSTERDOWN")
     other.redis("PUBLISH", ap + "news", "lost")
     node.pipeline([("PUBLISH", ap + "news", "local"), ("RPUSH", ap + "list", "job")])
     assert_equal([x.read_response()[-1] for x in lasting], ["local", "rpush", "job"])

@@ -160,4 +160,17 @@ def a_node_without_a_quorum_is_not_a_master():
         eventually_equal(lambda: plain.redis("ROLE")[0], "master")
 
 
+@case
+def a_witness_names_the_leader_and_is_not_a_master():
+    with Cluster("cp", flags=["--witness=n3"], start=False) as cluster:
+        cluster.start(wait=False)
+        witness = cluster.nodes[2]
+        witness.wait_ready()
+        assert_equal(witness.redis("ROLE")[0], "slave")
+        primary = agreed_primary(cluster.nodes)
+        assert primary is not witness
+        assert primary.redis("CLIENT", "LIST").endswith("failover=1\n")
+        assert "witness" in str(witness.redis("SUBSCRIBE", "news", check=False))
+
+
 main()
