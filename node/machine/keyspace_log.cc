@@ -8,6 +8,7 @@
 #include "core/util/trace.h"
 #include "cp/raft/quorum.h"
 #include "engine/router.h"
+#include "node/machine/mutants.h"
 
 namespace capstan::node {
 namespace {
@@ -161,6 +162,16 @@ bool KeyspaceLog::takes_keyspaces() const {
   return in_use_ && has_everybody() && (!is_first || own_.members().known_to_all());
 }
 
+// Until the log is in use, only its founder is certain to know who votes.
+bool KeyspaceLog::misses_founder() const {
+  const MemberId founder = own_.members().group().log_founder().member;
+  if (in_use_ || founder == config_.self || !own_.members().counts(founder)) return false;
+  StatusResult status;
+  status.peers.emplace_back().id = founder;
+  own_.describe(status);
+  return !status.peers.front().reachable && (engine_ == nullptr || !engine_->ready());
+}
+
 std::optional<Refusal> KeyspaceLog::refusal(const MemberChangeRequest& change) const {
   using Action = MemberChangeRequest::Action;
   if (has_log_ && change.action == Action::kAdd && own_.members().present().size() >= kMembersMax) {
@@ -168,7 +179,14 @@ std::optional<Refusal> KeyspaceLog::refusal(const MemberChangeRequest& change) c
                                          std::to_string(kMembersMax) +
                                          " members. Nothing changed."};
   }
-  if (!engine_ || change.action != Action::kRemove || change.force) return {};
+  if (change.action != Action::kRemove || change.force) return {};
+  if (misses_founder() && !mutants::log_founder_removed) {
+    return Refusal{Reason::kTooFewStarted,
+                   "refused: the member that began to create the first keyspace is unreachable, "
+                   "and may be the only voter for keyspaces. Nothing changed. Retry when it is "
+                   "reachable, or use --force, which may disable keyspaces permanently."};
+  }
+  if (!engine_) return {};
   const cp::Config& config = engine_->raft().config();
   const auto is_there = [this](MemberId voter) {
     return voter == config_.self || engine_->raft().connected(voter);

@@ -58,6 +58,7 @@ class KeyspaceLog {
   void begin(std::unique_ptr<Store> store);
   bool knows_rules() const;
   bool has_everybody() const;
+  bool misses_founder() const;
   bool takes_keyspaces() const;
   bool can_answer(const RequestBody& body) const;
   void follow_members();
