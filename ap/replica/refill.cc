@@ -9,6 +9,7 @@
 #include "ap/replica/cell.h"
 #include "ap/replica/log_record.h"
 #include "ap/replica/saved_state.h"
+#include "ap/replica/unsalvaged.h"
 #include "ap/wire/group.h"
 #include "ap/wire/packed.h"
 #include "core/util/check.h"
@@ -19,7 +20,17 @@ namespace {
 
 using Cells = std::map<std::string, Cell, std::less<>>;
 
+constexpr ByteView kUnsalvagedName = "ap.y";  // in Space::kMeta
+
+VersionVector decode_unsalvaged(ByteView bytes) {
+  Reader in(bytes);
+  VersionVector writes = read_vector(in);
+  CAPSTAN_ASSERT(in.done());
+  return writes;
+}
+
 struct Known {
+  VersionVector unsalvaged;         // from the earlier backends
   std::optional<SavedState> state;  // the newest
   RefillState refill;               // likewise
   Group group;                      // of all that were ever kept: it only grows
@@ -37,6 +48,7 @@ Known known(const WholeRecords& each) {
   Known out;
   each(Space::kMeta, [&](ByteView name, ByteView value) {
     if (name == kGroupName) out.group.merge(group_of(value));
+    if (name == kUnsalvagedName) out.unsalvaged.join(decode_unsalvaged(value));
     if (name == kRefillName) {
       RefillState state = decode_refill(value);
       const auto age = [](const RefillState& of) { return std::tie(of.number, of.done); };
@@ -147,7 +159,19 @@ std::vector<Change> refill_rows(const WholeRecords& each, const std::vector<Reco
   }
   now.from = log.empty() ? before.refill.from : log.back().position + 1;
   rows.push_back({Space::kMeta, std::string(kRefillName), encode_refill(now)});
+  if (before.state) before.unsalvaged.join(before.state->trimmed);
+  if (!before.unsalvaged.empty()) {
+    std::string writes;
+    put_vector(writes, before.unsalvaged);
+    rows.push_back({Space::kMeta, std::string(kUnsalvagedName), std::move(writes)});
+  }
   return rows;
+}
+
+Result<VersionVector> unsalvaged_writes(const Base& base) {
+  const auto row = base.get(Space::kMeta, kUnsalvagedName);
+  if (!row) return std::unexpected(row.error());
+  return *row ? decode_unsalvaged(**row) : VersionVector();
 }
 
 std::string row_of(std::uint64_t number, ByteView key) {

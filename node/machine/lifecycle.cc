@@ -54,8 +54,9 @@ void Lifecycle::set_members(MemberFacts members) {
   has_news_ = true;
 }
 
-void Lifecycle::store_opened(GroupId store, bool damaged) {
+void Lifecycle::store_opened(GroupId store, bool damaged, const VersionVector& unsalvaged) {
   replicas_[store] = {};
+  replicas_[store].losses.expect(unsalvaged);
   replicas_[store].verified = was_ready_ || !options_.has_notices;
   const auto stored = record_.filled.find(store);
   const bool filled = stored != record_.filled.end() ? stored->second : !record_.new_disk;
@@ -544,7 +545,7 @@ std::optional<std::string> Lifecycle::data_loss() const {
   if (lost == 0) return std::nullopt;
   return options_.name + " knows of up to " + std::to_string(lost) +
          " acknowledged writes that no member holds, because the disks that held them were "
-         "replaced. Keep those disks, or restore a backup";
+         "replaced or corrupted. Keep those disks, or restore a backup";
 }
 
 std::optional<NodeFacts::Copy> Lifecycle::copy_progress(const NodeFacts& facts) const {

@@ -86,7 +86,7 @@ class Lifecycle {
   // ---- Inputs. They take effect at the next step().
   void set_members(MemberFacts members);
   // `damaged`: the engine is replacing a corrupted backend.
-  void store_opened(GroupId store, bool damaged);
+  void store_opened(GroupId store, bool damaged, const VersionVector& unsalvaged = {});
   void store_closed(GroupId store);
   // Decides on a handshake whose configuration matches. `link` is null if the member has none.
   PeerVerdict admit(const PeerGreeting& peer, const LiveLink* link, Micros now);

@@ -5,6 +5,7 @@
 
 #include "ap/engine/engine.h"
 #include "ap/gossip/members.h"
+#include "ap/replica/unsalvaged.h"
 #include "core/util/hash.h"
 #include "core/util/trace.h"
 #include "cp/engine/engine.h"
@@ -96,7 +97,11 @@ LifecycleDriver::LifecycleDriver(const EngineConfig& engine, Mode mode, Lifecycl
 void LifecycleDriver::group_started(const ReplicationGroup& group) {
   if (const ap::Engine* replica = group.ap()) {
     stores_.insert(group.id);
-    lifecycle_.store_opened(group.id, replica->filling());
+    const auto unsalvaged = group.store->keeps_corrupted_backend
+                                ? ap::unsalvaged_writes(group.store->base())
+                                : VersionVector();
+    if (!unsalvaged && group.store->read_failed) group.store->read_failed(unsalvaged.error());
+    lifecycle_.store_opened(group.id, replica->filling(), unsalvaged.value_or(VersionVector()));
     set_gates();
   }
   follow_members();

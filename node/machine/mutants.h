@@ -16,6 +16,7 @@ CAPSTAN_NODE_MUTANT(backup_omits_keyspace);   // a backup lacks the stores of AP
 CAPSTAN_NODE_MUTANT(backup_omits_warnings);   // a backup of a lagging member has no warning
 CAPSTAN_NODE_MUTANT(leaving_leader_stays);    // a leader keeps its office during its handover
 CAPSTAN_NODE_MUTANT(log_founder_removed);     // the only voter of a new keyspace log is removed
+CAPSTAN_NODE_MUTANT(corruption_loss_unnoticed);  // all replicas are rebuilt empty without an alarm
 CAPSTAN_NODE_MUTANT(unfilled_part_reported);  // a replica that is being rebuilt confirms a fence
 CAPSTAN_NODE_MUTANT(cp_session_ignored);      // a CP read does not wait for the token's revision
 CAPSTAN_NODE_MUTANT(token_not_advanced);      // a reply returns the token of its request

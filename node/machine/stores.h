@@ -28,6 +28,7 @@ class Store {
   NodeId node;
   Incarnation incarnation = 1;
   Recovered recovered;
+  bool keeps_corrupted_backend = true;  // if it had one; the operator can delete that file
   // If set, it replaces EngineConfig::base_failed.
   std::function<void(const Error&)> read_failed;
 };

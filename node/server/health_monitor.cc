@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "ap/engine/engine.h"
+#include "ap/replica/unsalvaged.h"
 #include "core/util/trace.h"
 #include "cp/engine/engine.h"
 #include "cp/raft/quorum.h"
@@ -138,7 +139,12 @@ std::vector<std::string> HealthMonitor::problems(const Machine& machine,
 ReplicaState replica_state(const ReplicationGroup& group) {
   const bool replicated = group.replicated();
   if (const ap::Engine* engine = group.ap()) {
-    return {replicated, replicated, !engine->filling()};
+    bool rebuilt = !engine->filling();
+    if (rebuilt && group.store->keeps_corrupted_backend) {
+      const Result<VersionVector> unsalvaged = ap::unsalvaged_writes(group.store->base());
+      rebuilt = unsalvaged && engine->durable_vector().covers(*unsalvaged);
+    }
+    return {replicated, replicated, rebuilt};
   }
   const cp::Raft& raft = group.cp()->raft();
   const bool ready = group.engine->ready();

@@ -115,6 +115,7 @@ class StoreManager::Handle final : public Store {
     node = store.data.identity.node;
     incarnation = store.data.identity.incarnation;
     recovered = recovered_from(store.data);
+    keeps_corrupted_backend = store.rebuilding;
     read_failed = [&store](const Error& error) { store.repair_or_exit(error); };
   }
   ~Handle() override { manager_.close(store_.id); }

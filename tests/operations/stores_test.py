@@ -71,6 +71,32 @@ def a_read_repairs_only_the_corrupted_store(cluster, placement):
     expect_repair(node, placement)
 
 
+@cluster_case([DEFAULT_AP, AP_IN_CP])
+def corruption_of_every_replica_raises_the_alarm_and_keeps_the_files(cluster, placement):
+    def alarms():
+        return [node.metrics()["capstan_data_loss_alarm"] for node in cluster.nodes]
+
+    # A collected tombstone proves that the node knows the earlier write to be on every member.
+    key = placement.prefix + "k"
+    cluster.nodes[0].pipeline([("SET", key, VALUE), ("SET", key + "2", 1), ("DEL", key + "2")])
+    cluster.wait_converged()
+    for node in cluster.nodes:
+        eventually_equal(lambda: node.status(placement)["tombstones"], 0)
+    cluster.checkpoint()
+    cluster.stop()
+    for node in cluster.nodes:
+        flip_a_bit(node, placement)
+        (node.store(placement) / "base.lmdb").rename(node.store(placement) / "base.damaged")
+    for _ in range(2):
+        cluster.start()
+        eventually_equal(alarms, [1, 1, 1])
+        cluster.stop()
+    for node in cluster.nodes:
+        (node.store(placement) / "base.quarantined").unlink()  # the operator accepts the loss
+    cluster.start()
+    assert_equal(alarms(), [0, 0, 0])
+
+
 @cluster_case([DEFAULT_CP, DEFAULT_AP], size=1, flags=[SCRUB])
 def a_founder_that_started_alone_is_repaired(cluster, placement):
     founder = cluster.nodes[0]

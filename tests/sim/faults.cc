@@ -294,6 +294,13 @@ void Faults::strike_damage(const char* kind) {
   restart_later(node, some(kMillisecond, 500 * kMillisecond));
 }
 
+void Faults::note_loss_alarm() {
+  disks_were_lost_ = disks_were_lost_ || std::ranges::all_of(nodes_, [this](const auto& node) {
+    return !members_.is_member(node->number()) ||
+           log_.held_since(node->number(), Effect::kCorrupt, 0);
+  });
+}
+
 void Faults::note_damage(int node, FaultModel::Damage damage) {
   (damage.replaced ? disks_were_replaced_ : disks_were_lost_) = true;
   if (members_.changed()) counters_.add("disk damaged after a membership change");

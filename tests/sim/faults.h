@@ -83,6 +83,9 @@ class Faults {
     const auto held = [&](Effect effect) { return log_.held_since(node, effect, time); };
     return held(Effect::kNewDisk) || held(Effect::kCorrupt) || held(Effect::kRemoval);
   }
+  // A corrupted backend is not a surviving copy (docs/consistency.md). If every member has had one,
+  // a loss that a node reports is within the guarantees. A loss without an alarm is not.
+  void note_loss_alarm();
   // The conflict log and the write ledger of a replaced disk are gone.
   bool disks_were_replaced() const { return disks_were_replaced_; }
   // What nodes had noted of the fate of writes.

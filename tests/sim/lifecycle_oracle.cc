@@ -15,7 +15,9 @@ void LifecycleOracle::turned(int number) {
   World& world = cluster_.world;
   const SimNode& node = cluster_.node(number);
   const node::Lifecycle& lifecycle = node.machine()->lifecycle();
-  if (const auto loss = lifecycle.data_loss(); loss && !cluster_.faults->disks_were_lost()) {
+  const std::optional<std::string> loss = lifecycle.data_loss();
+  if (loss) cluster_.faults->note_loss_alarm();
+  if (loss && !cluster_.faults->disks_were_lost()) {
     world.fail("no false alarm", "no fault destroyed a write, but " + *loss);
   }
   if (cluster_.options.replace && cluster_.options.mode == Mode::kAp) check_filled(node);

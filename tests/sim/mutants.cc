@@ -59,6 +59,7 @@ const Switch kSwitches[] = {
     CAPSTAN_SWITCH(node::mutants, backup_omits_warnings),
     CAPSTAN_SWITCH(node::mutants, leaving_leader_stays),
     CAPSTAN_SWITCH(node::mutants, log_founder_removed),
+    CAPSTAN_SWITCH(node::mutants, corruption_loss_unnoticed),
     CAPSTAN_SWITCH(node::mutants, unfilled_part_reported),
     CAPSTAN_SWITCH(node::mutants, orphan_ttl_dropped),
     CAPSTAN_SWITCH(node::mutants, misrouted_hidden),
