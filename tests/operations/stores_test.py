@@ -71,7 +71,7 @@ def a_read_repairs_only_the_corrupted_store(cluster, placement):
     expect_repair(node, placement)
 
 
-@cluster_case([DEFAULT_AP, AP_IN_CP])
+@cluster_case([DEFAULT_AP, AP_IN_CP], flags=[SCRUB])
 def corruption_of_every_replica_raises_the_alarm_and_keeps_the_files(cluster, placement):
     def alarms():
         return [node.metrics()["capstan_data_loss_alarm"] for node in cluster.nodes]
@@ -82,11 +82,15 @@ def corruption_of_every_replica_raises_the_alarm_and_keeps_the_files(cluster, pl
     cluster.wait_converged()
     for node in cluster.nodes:
         eventually_equal(lambda: node.status(placement)["tombstones"], 0)
+        wait_until((node.store(placement) / "replicated").exists, "the marker")
     cluster.checkpoint()
-    cluster.stop()
+    for node in cluster.nodes:
+        node.signal(signal.SIGSTOP)
     for node in cluster.nodes:
         flip_a_bit(node, placement)
-        (node.store(placement) / "base.lmdb").rename(node.store(placement) / "base.damaged")
+        node.signal(signal.SIGCONT)
+        wait_until((node.store(placement) / "base.quarantined").exists, "the scrub")
+        node.kill()
     for _ in range(2):
         cluster.start()
         eventually_equal(alarms, [1, 1, 1])
