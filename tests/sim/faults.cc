@@ -106,7 +106,9 @@ void Faults::crash_voter(int node) {
 void Faults::crash_after_salvage(int node, bool has_salvage) {
   if (has_salvage) salvaging_.insert(node);
   if (has_salvage || salvaging_.erase(node) == 0 || !world_.rng.faults.chance(0.6)) return;
-  world_.after(some(0, options_.sync_max), [this, node] {
+  const Micros delay = some(kMillisecond, 100 * kMillisecond);
+  stall(node, world_.now() + delay + kMillisecond);
+  world_.after(delay, [this, node] {
     if (stopped_ || !nodes_.at(node).running()) return;
     counters_.add("crashed after a salvage");
     nodes_.at(node).crash(true);
