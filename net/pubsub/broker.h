@@ -36,7 +36,8 @@ class Broker {
   static constexpr Micros kSentinelClientTime = 5 * kSecond;
 
   // `wants_flush` asks for a call of flush(), and must only take a note.
-  explicit Broker(Matches matches, std::function<void()> wants_flush = [] {})
+  explicit Broker(
+      Matches matches, std::function<void()> wants_flush = [] {})
       : matches_(matches), wants_flush_(std::move(wants_flush)) {}
   Broker(const Broker&) = delete;
 

@@ -51,8 +51,8 @@ struct DoorOptions {
   std::size_t memory_bytes_max = kClientMemoryDefault;
   std::size_t buffered_bytes_max = std::size_t{256} << 20;  // all incomplete requests
   Micros first_word_timeout = 10 * kSecond;                 // from accept to knowing the protocol
-  Micros http_request_timeout = 10 * kSecond;  // from a request's first byte to its last
-  Micros http_idle_timeout = 120 * kSecond;    // a kept-alive connection without a request
+  Micros http_request_timeout = 10 * kSecond;   // from a request's first byte to its last
+  Micros http_idle_timeout = 120 * kSecond;     // a kept-alive connection without a request
   std::shared_ptr<pubsub::Broker> broker = {};  // null: messages stay within this listener
   bool redis_failover = false;                  // treat all Redis clients as Sentinel clients
 };

@@ -11,17 +11,17 @@ namespace capstan::node::mutants {
 #define CAPSTAN_NODE_MUTANT(name) inline constexpr bool name = false
 #endif
 
-CAPSTAN_NODE_MUTANT(handover_unfinished);     // a member leaves before its keyspaces are copied
-CAPSTAN_NODE_MUTANT(backup_omits_keyspace);   // a backup lacks the stores of AP keyspaces
-CAPSTAN_NODE_MUTANT(backup_omits_warnings);   // a backup of a lagging member has no warning
-CAPSTAN_NODE_MUTANT(leaving_leader_stays);    // a leader keeps its office during its handover
-CAPSTAN_NODE_MUTANT(log_founder_removed);     // the only voter of a new keyspace log is removed
+CAPSTAN_NODE_MUTANT(handover_unfinished);        // a member leaves before its keyspaces are copied
+CAPSTAN_NODE_MUTANT(backup_omits_keyspace);      // a backup lacks the stores of AP keyspaces
+CAPSTAN_NODE_MUTANT(backup_omits_warnings);      // a backup of a lagging member has no warning
+CAPSTAN_NODE_MUTANT(leaving_leader_stays);       // a leader keeps its office during its handover
+CAPSTAN_NODE_MUTANT(log_founder_removed);        // the only voter of a new keyspace log is removed
 CAPSTAN_NODE_MUTANT(corruption_loss_unnoticed);  // all replicas are rebuilt empty without an alarm
-CAPSTAN_NODE_MUTANT(unfilled_part_reported);  // a replica that is being rebuilt confirms a fence
-CAPSTAN_NODE_MUTANT(cp_session_ignored);      // a CP read does not wait for the token's revision
-CAPSTAN_NODE_MUTANT(token_not_advanced);      // a reply returns the token of its request
-CAPSTAN_NODE_MUTANT(default_fence_ignored);   // the founding group serves reads behind a fence
-CAPSTAN_NODE_MUTANT(founding_rows_kept);      // it keeps the keys that have switched to CP mode
+CAPSTAN_NODE_MUTANT(unfilled_part_reported);     // a replica that is being rebuilt confirms a fence
+CAPSTAN_NODE_MUTANT(cp_session_ignored);         // a CP read does not wait for the token's revision
+CAPSTAN_NODE_MUTANT(token_not_advanced);         // a reply returns the token of its request
+CAPSTAN_NODE_MUTANT(default_fence_ignored);      // the founding group serves reads behind a fence
+CAPSTAN_NODE_MUTANT(founding_rows_kept);         // it keeps the keys that have switched to CP mode
 
 // Orphans and misrouted writes
 CAPSTAN_NODE_MUTANT(orphan_ttl_dropped);      // an excluded member does not report its TTLs

@@ -8,8 +8,7 @@
 namespace capstan::node {
 
 PubSubBridge::PubSubBridge(net::Loop& loop)
-    : loop_(loop),
-      broker_(std::make_shared<pubsub::Broker>(net::matches_glob, [this] {
+    : loop_(loop), broker_(std::make_shared<pubsub::Broker>(net::matches_glob, [this] {
         if (!std::exchange(flush_due_, true) && !in_turn_) loop_.defer([] {});
       })) {}
 
