@@ -110,7 +110,7 @@ def a_flood_reaches_every_node_in_order_per_publisher(cluster, _mode):
     assert_equal(n3.redis("PUBSUB", "CHANNELS"), ["news"])
 
 
-@cluster_case([AP_IN_CP, CP_IN_AP])
+@cluster_case([AP_IN_CP, CP_IN_AP], flags=["--election-timeout=1000"])
 def only_cp_waits_and_subscriptions_end_with_the_quorum(cluster, placement):
     ap, cp = (placement.prefix, "") if placement.mode == "ap" else ("", placement.prefix)
     node, other = cluster.nodes[:2]

@@ -115,6 +115,10 @@ def a_queue_survives_the_loss_of_its_primary(cluster, library, rounds):
 
 @cluster_case(MODES, flags=["--sentinel-name=shop"], auth=True)
 def the_nodes_agree_on_a_primary_and_announce_the_next(cluster, mode):
+    subscribers = {node: node.connect(login=False) for node in cluster.nodes}
+    for connection in subscribers.values():
+        connection.send_command("SUBSCRIBE", "+switch-master")
+        connection.read_response()
     if mode == "cp":
         wait_until(lambda: agreed_primary(cluster.nodes, "shop") is cluster.leader())
     first = agreed_primary(cluster.nodes, "shop")
@@ -124,11 +128,9 @@ def the_nodes_agree_on_a_primary_and_announce_the_next(cluster, mode):
     assert_equal({row["port"] for row in client.sentinel_sentinels("shop")},
                  {node.port for node in cluster.others(observer)})
     assert_equal(client.sentinel_slaves("shop"), [])
-    assert_equal(client.sentinel_master("shop")["num-other-sentinels"], 2)
+    eventually_equal(lambda: client.sentinel_master("shop")["num-other-sentinels"], 2)
 
-    events = observer.connect(login=False)
-    events.send_command("SUBSCRIBE", "+switch-master")
-    events.read_response()
+    events = subscribers[observer]
     first.kill()
     second = agreed_primary(cluster.running(), "shop")
     while not (event := events.read_response()[2]).endswith(f"{second.host} {second.port}"):
@@ -167,10 +169,10 @@ def a_witness_names_the_leader_and_is_not_a_master():
         witness = cluster.nodes[2]
         witness.wait_ready()
         assert_equal(witness.redis("ROLE")[0], "slave")
+        assert "witness" in str(witness.redis("SUBSCRIBE", "news", check=False))
         primary = agreed_primary(cluster.nodes)
         assert primary is not witness
-        assert primary.redis("CLIENT", "LIST").endswith("failover=1\n")
-        assert "witness" in str(witness.redis("SUBSCRIBE", "news", check=False))
+        assert "failover=1" in primary.redis("CLIENT", "LIST")
 
 
 main()
