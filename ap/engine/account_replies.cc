@@ -42,41 +42,86 @@ Conflict told(std::uint64_t number, Loss loss, const Names& names) {
   return c;
 }
 
-}  // namespace
-
-ConflictsResult conflicts(const Books& books, const Names& names, const ConflictsRequest& request) {
-  ConflictsResult out;
-  out.total = books.total();
-  out.dropped = books.dropped();
-  for (auto& [number, loss] : books.losses(request.after, request.limit)) {
-    out.conflicts.push_back(told(number, std::move(loss), names));
+// Decodes a few entries at a time. `visit` returns false to stop.
+void each_loss(const Books& books, std::uint64_t after,
+               const std::function<bool(std::uint64_t, Loss&&)>& visit) {
+  constexpr std::size_t kPageEntries = 64;
+  for (;;) {
+    auto page = books.losses(after, kPageEntries);
+    if (page.empty()) return;
+    after = page.back().first;
+    for (auto& [number, loss] : page) {
+      if (!visit(number, std::move(loss))) return;
+    }
   }
-  return out;
 }
 
-BooksResult books(Replica& replica, const Table& table, const Names& names) {
-  BooksResult out;
+using IdList = std::vector<std::string>;
+
+void each_ledger_entry(const Books& books, const Table& table, BooksResult& out,
+                       const std::function<bool(IdList&, const Dot&)>& visit) {
+  bool more = true;
+  const auto into = [&](IdList& list) {
+    return [&](const Dot& dot) { more = more && (is_beginning(dot) || visit(list, dot)); };
+  };
   table.scan(Space::kCell, {}, {}, [&](ByteView key, ByteView bytes) {
     each_fate(key, decode_cell(bytes), [&](const Dot& dot, WriteFate fate) {
-      if (is_beginning(dot)) return;
-      auto& list = fate == WriteFate::kMerged ? out.merged : out.survived;
-      list.push_back(names.id(dot));
+      into(fate == WriteFate::kMerged ? out.merged : out.survived)(dot);
     });
-    return true;
+    return more;
   });
-  Books& books = replica.books();
-  books.settle_additions();
-  const auto into = [&](std::vector<std::string>& list) {
-    return [&](const Dot& dot) {
-      if (!is_beginning(dot)) list.push_back(names.id(dot));
-    };
-  };
   books.for_each_collected(into(out.survived));
   books.for_each_expired(into(out.expired));
   books.for_each_superseded(into(out.superseded));
   books.for_each_lost(into(out.lost));
   books.for_each_merged(into(out.merged));
-  return out;
+}
+
+}  // namespace
+
+Reply conflicts(const Books& books, const Names& names, const ConflictsRequest& request,
+                const RequestLimits& limits) {
+  ConflictsResult out;
+  out.total = books.total();
+  out.dropped = books.dropped();
+  RequestBudget budget(limits);
+  each_loss(books, request.after, [&](std::uint64_t number, Loss&& loss) {
+    if (out.conflicts.size() >= request.limit) return false;
+    // The log has its own limit for values, so a page of the default size always fits.
+    const std::size_t bytes = 2 * kRowCost + loss.key.size();
+    out.conflicts.push_back(told(number, std::move(loss), names));
+    return out.conflicts.size() <= ConflictsRequest().limit || budget.hold(bytes);
+  });
+  return budget.exceeded() ? refused(budget.refusal()) : succeeded(std::move(out));
+}
+
+// The ledger stores one bit per write, so the reply is measured before it is built.
+Reply books(Replica& replica, const Table& table, const Names& names, const RequestLimits& limits) {
+  BooksResult out;
+  replica.books().settle_additions();
+  std::map<IdList*, std::size_t> counts;
+  std::uint64_t bytes = 0;
+  Actor actor;
+  std::size_t shortest = 0;  // of this actor's IDs, with quotes and a comma
+  each_ledger_entry(replica.books(), table, out, [&](IdList& list, const Dot& dot) {
+    if (std::exchange(actor, dot.actor) != dot.actor) shortest = names.id({actor, {1}}).size() + 3;
+    bytes += shortest;
+    for (std::uint64_t rest = dot.sequence.value; rest >= 10; rest /= 10) ++bytes;
+    ++counts[&list];
+    return bytes <= limits.reply_bytes;
+  });
+  if (bytes > limits.reply_bytes) {
+    return refused(Reason::kLimitExceeded,
+                   "refused: the write ledger exceeds the reply limit of " +
+                       std::to_string(limits.reply_bytes) +
+                       " bytes (--max-reply-bytes). Raise the limit, or use capstan conflicts.");
+  }
+  for (const auto& [list, count] : counts) list->reserve(count);
+  each_ledger_entry(replica.books(), table, out, [&](IdList& list, const Dot& dot) {
+    list.push_back(names.id(dot));
+    return true;
+  });
+  return succeeded(std::move(out));
 }
 
 EpisodesResult episodes(const std::vector<Episode>& all, const Names& names) {
@@ -125,11 +170,12 @@ ExplainResult explain(const Replica& replica, const Table& table, const Names& n
                            0});
     }
   }
-  for (auto& [number, loss] : replica.books().losses(0, SIZE_MAX)) {
-    if (key_of_row(loss.key) != key) continue;
+  each_loss(replica.books(), 0, [&](std::uint64_t number, Loss&& loss) {
+    if (key_of_row(loss.key) != key) return true;
     out.lost.push_back(told(number, std::move(loss), names));
     if (out.lost.size() > kLostMax) out.lost.erase(out.lost.begin());
-  }
+    return true;
+  });
   return out;
 }
 

@@ -13,8 +13,9 @@
 
 namespace capstan::ap {
 
-ConflictsResult conflicts(const Books& books, const Names& names, const ConflictsRequest& request);
-BooksResult books(Replica& replica, const Table& table, const Names& names);
+Reply conflicts(const Books& books, const Names& names, const ConflictsRequest& request,
+                const RequestLimits& limits);
+Reply books(Replica& replica, const Table& table, const Names& names, const RequestLimits& limits);
 EpisodesResult episodes(const std::vector<Episode>& all, const Names& names);
 // Reads the conflict log once.
 ExplainResult explain(const Replica& replica, const Table& table, const Names& names,

@@ -77,8 +77,12 @@ class Engine::State::Submission {
       : s_(state), request_(request), answer_(answer), writes_(is_write(request.body)) {}
 
   // The write ledger is readable even while the node serves no data.
-  void operator()(const ConflictsRequest& m) { tell(conflicts(s_.replica.books(), s_.names, m)); }
-  void operator()(const BooksRequest&) { tell(books(s_.replica, s_.table, s_.names)); }
+  void operator()(const ConflictsRequest& m) {
+    s_.answer_now(answer_, conflicts(s_.replica.books(), s_.names, m, s_.config.request_limits));
+  }
+  void operator()(const BooksRequest&) {
+    s_.answer_now(answer_, books(s_.replica, s_.table, s_.names, s_.config.request_limits));
+  }
   void operator()(const ExplainRequest& m) { tell(explain(s_.replica, s_.table, s_.names, m.key)); }
   void operator()(const EpisodesRequest&) {
     tell(ap::episodes(s_.episodes.all(s_.table, s_.replica), s_.names));
