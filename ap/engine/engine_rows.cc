@@ -6,6 +6,7 @@
 #include <string>
 
 #include "ap/engine/engine_state.h"
+#include "ap/engine/left_out.h"
 #include "ap/replica/moment.h"
 #include "core/util/trace.h"
 #include "datatypes/counter_text.h"
@@ -28,8 +29,9 @@ std::size_t record_misrouted(Replica& replica, const std::string& name, const Ce
                              const VersionVector& taken_along, const VersionVector& orphans) {
   std::size_t count = 0;
   const auto record = [&](const LwwTag& tag, const std::string& value, bool is_increment) {
+    const Dot reported = is_increment && value != "0" ? Dot{tag.dot.actor, kAllReported} : tag.dot;
     // An actor that took part in the cutover knew the keyspace. Its later writes are corrections.
-    if (is_beginning(tag.dot) || taken_along.of(tag.dot.actor) || orphans.covers(tag.dot) ||
+    if (is_beginning(tag.dot) || taken_along.of(tag.dot.actor) || orphans.covers(reported) ||
         is_remnant(replica, tag.dot)) {
       return;
     }

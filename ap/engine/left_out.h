@@ -23,6 +23,10 @@ std::string outline_of(const Cell& cell);
 // Is there anything in it that a copy with this vector had not seen?
 bool is_beyond(const Cell& cell, const VersionVector& cut);
 
+// In the version vector of an orphan report, this marks the actors of the reporting node. The
+// report has all their increments, and none of another actor that the cutover does not name.
+inline constexpr Sequence kAllReported{std::uint64_t{1} << 55};
+
 struct Beyond {
   std::vector<Orphan> orphans;  // without member and name
   bool outdone = false;         // the first of them: the others wrote later

@@ -14,6 +14,7 @@
 #include "datatypes/data_command.h"
 #include "datatypes/data_elements.h"
 #include "datatypes/expiry.h"
+#include "engine/catalog.h"
 
 namespace capstan::cp {
 namespace {
@@ -45,20 +46,20 @@ bool is_manual(ByteView name) { return name[kOrphanPrefix.size() + sizeof(std::u
 
 Refusal report_missing(const KeyspaceRule& rule) {
   return {Reason::kRecovering,
-          "refused: \"" + rule.prefix +
-              "\" switched to CP mode without a member that has not yet reported its unreplicated "
+          "refused: " + called(rule) +
+              " switched to CP mode without a member that has not yet reported its unreplicated "
               "writes. Nothing changed. Reconnect that member, or remove it permanently (capstan "
               "members remove)."};
 }
 Refusal orphans_remain(const KeyspaceRule& rule) {
-  return {Reason::kInvalid, "refused: \"" + rule.prefix +
-                                "\" has orphans (unreplicated writes from an excluded member). "
+  return {Reason::kInvalid, "refused: " + called(rule) +
+                                " has orphans (unreplicated writes from an excluded member). "
                                 "Nothing changed. List them with capstan keyspace orphans " +
-                                rule.prefix +
+                                (rule.prefix.empty() ? "--default" : rule.prefix) +
                                 " and resolve them with merge-orphans or drop-orphans."};
 }
 Refusal no_orphans(const KeyspaceRule& rule) {
-  return {Reason::kInvalid, "refused: \"" + rule.prefix + "\" has no orphans. Nothing changed."};
+  return {Reason::kInvalid, "refused: " + called(rule) + " has no orphans. Nothing changed."};
 }
 
 // Returns nullopt if the row no longer holds a finite number. Release 0.1.0 lets the sum wrap.

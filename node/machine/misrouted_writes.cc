@@ -7,7 +7,6 @@
 #include "core/util/limits.h"
 #include "node/machine/mutants.h"
 #include "node/machine/orphan_report.h"
-#include "node/machine/requests.h"
 
 namespace capstan::node {
 
@@ -78,10 +77,7 @@ void MisroutedWrites::scan(Pass& pass, Micros now) {
     if (batch.rows.empty() && !next) continue;
     if (batch.rows.empty()) return;
     pass.found = true;
-    log_.submit(internal_request(AlarmRequest{.action = AlarmRequest::Action::kList, .member = {}}),
-                [barrier = batch.barrier](const Reply& reply) {
-                  *barrier = reply.outcome == Outcome::kOk ? Barrier::kPassed : Barrier::kFailed;
-                });
+    batch.barrier.submit(log_, AlarmRequest{.action = AlarmRequest::Action::kList, .member = {}});
     batch_ = std::move(batch);
     return;
   }
@@ -92,30 +88,29 @@ void MisroutedWrites::scan(Pass& pass, Micros now) {
 
 // Returns false while the batch has to wait.
 bool MisroutedWrites::settle(const Batch& batch, bool deletes) {
-  if (*batch.barrier != Barrier::kPassed) return *batch.barrier == Barrier::kFailed;
+  if (!batch.barrier.succeeded()) return !batch.barrier.waits();
   const KeyspaceRule* rule = log_.keyspaces().rules().find(batch.prefix);
   if (rule == nullptr || rule->epoch != batch.epoch) return true;
-  const bool has_orphans = rule->prefix.empty() && !mutants::orphan_also_misrouted;
-  own_.evict_rows(batch.rows, taken_along(*rule),
+  const std::optional<KeyspaceRule> report = first_migration(*rule);
+  const bool has_orphans = report && report->prefix.empty() && !mutants::orphan_also_misrouted;
+  own_.evict_rows(batch.rows, report ? cutover_vector(*report) : VersionVector(),
                   has_orphans ? reported_vector(log_.keyspaces()) : VersionVector(), deletes);
   return true;
 }
 
 // The oldest inner keyspace around the rows is the one that took them from this store. Its first
 // migration report has the version vector of that moment.
-VersionVector MisroutedWrites::taken_along(const KeyspaceRule& rule) const {
-  std::optional<Epoch> oldest;
-  VersionVector cut;
+std::optional<KeyspaceRule> MisroutedWrites::first_migration(const KeyspaceRule& rule) const {
+  std::optional<KeyspaceRule> oldest;
   for (const KeyspaceRule& around : log_.keyspaces().rules().all()) {
     if (!is_inner(around) || !rule.prefix.starts_with(around.prefix)) continue;
     const KeyspaceRequest request{.action = KeyspaceRequest::Action::kCertificates,
                                   .rule = {.prefix = around.prefix}};
     const std::vector<KeyspaceRule> reports = log_.keyspaces().answer(request).rules;
-    if (reports.empty() || (oldest && *oldest < reports.front().epoch)) continue;
-    oldest = reports.front().epoch;
-    cut = cutover_vector(reports.front());
+    if (reports.empty() || (oldest && oldest->epoch < reports.front().epoch)) continue;
+    oldest = reports.front();
   }
-  return cut;
+  return oldest;
 }
 
 }  // namespace capstan::node

@@ -22,7 +22,6 @@
 
 #include <cstddef>
 #include <cstdint>
-#include <memory>
 #include <optional>
 #include <string>
 #include <utility>
@@ -30,6 +29,7 @@
 #include "ap/engine/engine.h"
 #include "core/util/time.h"
 #include "cp/engine/engine.h"
+#include "node/machine/requests.h"
 
 namespace capstan::node {
 
@@ -49,7 +49,6 @@ class MisroutedWrites {
   void advance(Micros monotonic);
 
  private:
-  enum class Barrier : std::uint8_t { kPending, kPassed, kFailed };
   struct Pass {
     bool deletes = false, found = false;
     std::string prefix = {};  // of the current keyspace
@@ -59,14 +58,14 @@ class MisroutedWrites {
     std::string prefix;
     Epoch epoch;
     ap::Engine::StoredRows rows = {};
-    std::shared_ptr<Barrier> barrier = std::make_shared<Barrier>(Barrier::kPending);
+    InternalRequests barrier = {};
   };
 
   bool is_inner(const KeyspaceRule& rule) const;
   bool pass_is_due(Micros now);
   void scan(Pass& pass, Micros now);
   bool settle(const Batch& batch, bool deletes);
-  VersionVector taken_along(const KeyspaceRule& rule) const;
+  std::optional<KeyspaceRule> first_migration(const KeyspaceRule& rule) const;
 
   cp::Engine& log_;
   ap::Engine& own_;

@@ -162,15 +162,24 @@ KeyspaceStep OrphanReport::empty(const cp::Keyspaces& log, const KeyspaceRule& r
 }
 
 KeyspaceStep OrphanReport::next(const cp::Keyspaces& log, const KeyspaceRule& rule,
-                                const Table& rows, const VersionVector& seen) {
+                                const Table& rows, const VersionVector& seen, NodeId disk) {
   KeyspaceStep step = empty(log, rule);
   // Only the founding store outlives its switch (node/machine/misrouted_writes.h).
   if (vector_.empty() && rule.prefix.empty() && rule.proof.from == Epoch{1}) {
-    ap::put_vector(vector_, seen);
+    VersionVector reported = seen;
+    for (const auto& [actor, sequence] : seen.entries()) {
+      if (actor.node == disk) reported.raise(actor, ap::kAllReported);
+    }
+    ap::put_vector(vector_, reported);
   }
   step.copy.vector = vector_;
   const VersionVector cut = cutover_vector(rule);
   Batch batch(log, rule, {rows, seen, cut, now_ms_}, step);
+  // Such a slot can still grow, and is listed as a misrouted write with its whole sum.
+  const auto is_misrouted = [&](const CounterSlot& slot) {
+    return !vector_.empty() && slot.actor.node != disk && !cut.of(slot.actor) &&
+           slot.value() != 0 && !mutants::foreign_increment_reported;
+  };
   const auto visit = [&](ByteView name, ByteView bytes) {
     if (!batch.has_room(2 * name.size() + bytes.size())) {
       next_ = name;
@@ -178,7 +187,9 @@ KeyspaceStep OrphanReport::next(const cp::Keyspaces& log, const KeyspaceRule& ru
     } else if (second_pass_) {
       batch.add_expiry_row(std::string(name), ap::decode_cell(bytes));
     } else if (!is_expiry(name)) {
-      batch.add_row(std::string(name), ap::decode_cell(bytes));
+      ap::Cell cell = ap::decode_cell(bytes);
+      cell.counter.drop(is_misrouted);
+      if (!cell.empty()) batch.add_row(std::string(name), cell);
     }
     return step.last;
   };

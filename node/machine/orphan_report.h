@@ -35,7 +35,7 @@ class OrphanReport {
   // Visits a bounded number of rows. `seen` is the replica's version vector. A step that is not
   // the last and has no outlines need not be logged.
   KeyspaceStep next(const cp::Keyspaces& log, const KeyspaceRule& rule, const Table& rows,
-                    const VersionVector& seen);
+                    const VersionVector& seen, NodeId disk);
   // The only step of a member that has no replica.
   KeyspaceStep empty(const cp::Keyspaces& log, const KeyspaceRule& rule) const;
 

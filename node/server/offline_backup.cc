@@ -177,7 +177,8 @@ Status OfflineBackup::add_orphans(cp::StateMachine& machine, const KeyspaceRule&
   const auto now = std::chrono::system_clock::now().time_since_epoch();
   OrphanReport report(identity_.member, now / std::chrono::microseconds(1));
   for (bool last = false; !last;) {
-    const KeyspaceStep step = report.next(machine.keyspaces(), rule, table, replica.vector());
+    const KeyspaceStep step =
+        report.next(machine.keyspaces(), rule, table, replica.vector(), replica.actor().node);
     last = step.last;
     if (const auto no = machine.apply(cp::encode_command({}, "", step), term).refusal) {
       return fail(ErrorCode::kMismatch,

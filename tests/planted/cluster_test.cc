@@ -90,6 +90,8 @@ TEST_CASE("cluster mutants: a fenced founding group serves no reads") {
 
 TEST_CASE("cluster mutants: an orphan is not also a misrouted write") {
   check_scenario_catches(node::mutants::orphan_also_misrouted, founding_store_has_orphan);
+  check_scenario_catches(node::mutants::foreign_increment_reported,
+                         orphans_meet_misrouted_increments);
 }
 
 TEST_CASE("cluster mutants: the loss of the only copy raises the alarm") {

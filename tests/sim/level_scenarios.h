@@ -3,6 +3,7 @@
 
 #include <doctest/doctest.h>
 
+#include <array>
 #include <memory>
 #include <optional>
 #include <string>
@@ -161,6 +162,53 @@ inline std::string founding_store_has_orphan() {
   }
   REQUIRE(world.insist(0, QuietCluster::change(kMergeOrphans, "", Mode::kCp)));
   return world.has_key(0, kLevelPut.key) ? "" : "it is not reported";
+}
+
+// An excluded member holds the first of two increments of another node when it reports its own.
+// All members restart before they evict the row. The operator merges and restores everything.
+inline std::string orphans_meet_misrouted_increments() {
+  using enum KeyspaceRequest::Action;
+  QuietCluster world(Mode::kAp, 5);
+  Cluster& cluster = world.cluster;
+  const auto add = [&](int node, const char* amount) {
+    REQUIRE(world.insist(node, redis_command({"incrby", "sum", amount})));
+    cluster.wait(3 * kSecond);
+  };
+  const auto partition = [&](std::array<int, 5> side) {
+    cluster.net->drop = [side](int from, int to, const node::PeerMessage&) {
+      return side.at(static_cast<std::size_t>(from)) != side.at(static_cast<std::size_t>(to));
+    };
+  };
+  REQUIRE(world.insist(0, QuietCluster::change(kConfigure, "", Mode::kCp)));  // starts the log
+  cluster.wait(2 * kSecond);
+  partition({0, 0, 0, 1, 2});
+  add(3, "1");
+  KeyspaceRequest to_cp = QuietCluster::change(kSwitch, "", Mode::kCp);
+  to_cp.rule.without = {cluster.node(3).id(), cluster.node(4).id()};
+  REQUIRE(world.insist(0, to_cp));
+  REQUIRE(world.reaches_mode(0, "", Mode::kCp));
+  partition({0, 0, 0, 1, 1});
+  add(4, "10");
+  partition({0, 0, 0, 0, 1});
+  add(4, "100");
+  // Node 4 hands the second increment to its peers, and loses its disk before it can report it.
+  cluster.net->drop = [](int from, int to, const node::PeerMessage& message) {
+    return (from == 4 || to == 4) && std::holds_alternative<cp::Message>(message);
+  };
+  cluster.wait(5 * kSecond);
+  for (int node = 0; node < 4; ++node) cluster.node(node).crash(false);
+  for (int node = 0; node < 4; ++node) cluster.node(node).start();
+  world.replace_disk(4);
+  cluster.net->drop = nullptr;
+  cluster.wait(15 * kSecond);
+  REQUIRE(world.insist(0, QuietCluster::change(kMergeOrphans, "", Mode::kCp)));
+  const Reply merged = ask_at(world, 0, "default", RangeRequest{.range = {"sum", ""}});
+  int sum = std::stoi(std::get<RangeResult>(merged.body).kvs.at(0).value);
+  const Reply logged = ask_at(world, 0, "default", ConflictsRequest{});
+  for (const Conflict& each : std::get<ConflictsResult>(logged.body).conflicts) {
+    sum += std::stoi(each.loser_value);
+  }
+  return sum == 111 ? "" : "the sum is " + std::to_string(sum);
 }
 
 inline std::string quorum_requests_cross_switches() {

@@ -200,6 +200,7 @@ TEST_CASE("default keyspace: the writes of an excluded founder return as orphans
 
 TEST_CASE("default keyspace: an orphan is not also a misrouted write") {
   CHECK(founding_store_has_orphan() == "");
+  CHECK(orphans_meet_misrouted_increments() == "");
 }
 
 TEST_CASE("default keyspace: the write of an empty node that missed the switch is reported") {
