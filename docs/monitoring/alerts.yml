@@ -59,7 +59,7 @@ groups:
         expr: capstan_data_loss_alarm == 1
         labels: {severity: critical}
         annotations:
-          summary: "{{ $labels.instance }}: acknowledged writes were lost with replaced disks"
+          summary: "{{ $labels.instance }}: acknowledged writes were lost with replaced or corrupted disks"
           description: "Stop replacing nodes. Keep the old disks, or restore a backup."
 
       - alert: CapstanCopiesDiffer

@@ -118,6 +118,8 @@ class Lifecycle {
   // Whether the store may lack writes that this member once had. A Raft log that recovers can be
   // the first sign of an old copy.
   bool may_lack_data(GroupId store) const { return replicas_.at(store).fill || log_recovering_; }
+  // Whether the corrupted file of the store holds writes that its rebuilt replica lacks.
+  bool needs_old_file(GroupId store) const { return replicas_.at(store).losses.lacks_unsalvaged(); }
   bool is_founder() const;
   // Why the node refuses writes. In the state conflict it refuses reads too.
   const std::optional<Refusal>& refusal() const { return refusal_; }

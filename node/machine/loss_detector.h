@@ -28,7 +28,8 @@ class LossDetector {
   // `all_connected`: every other member that holds data has a link.
   void update(const ReplicaFacts& own, NodeId own_disk, bool all_connected, Micros now);
 
-  bool is_watching() const { return !claims_.empty() || !unsalvaged_.empty(); }
+  bool lacks_unsalvaged() const { return !unsalvaged_.empty(); }
+  bool is_watching() const { return !claims_.empty() || lacks_unsalvaged(); }
   // An upper bound, because an interrupted sync can have delivered some of them.
   std::uint64_t lost() const { return lost_ + corrupted_; }
 

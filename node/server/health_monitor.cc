@@ -4,7 +4,6 @@
 #include <utility>
 
 #include "ap/engine/engine.h"
-#include "ap/replica/unsalvaged.h"
 #include "core/util/trace.h"
 #include "cp/engine/engine.h"
 #include "cp/raft/quorum.h"
@@ -136,15 +135,10 @@ std::vector<std::string> HealthMonitor::problems(const Machine& machine,
   return all;
 }
 
-ReplicaState replica_state(const ReplicationGroup& group) {
+ReplicaState replica_state(const ReplicationGroup& group, const Lifecycle& lifecycle) {
   const bool replicated = group.replicated();
   if (const ap::Engine* engine = group.ap()) {
-    bool rebuilt = !engine->filling();
-    if (rebuilt && group.store->keeps_corrupted_backend) {
-      const Result<VersionVector> unsalvaged = ap::unsalvaged_writes(group.store->base());
-      rebuilt = unsalvaged && engine->durable_vector().covers(*unsalvaged);
-    }
-    return {replicated, replicated, rebuilt};
+    return {replicated, replicated, !engine->filling() && !lifecycle.needs_old_file(group.id)};
   }
   const cp::Raft& raft = group.cp()->raft();
   const bool ready = group.engine->ready();

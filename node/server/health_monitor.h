@@ -29,6 +29,6 @@ class HealthMonitor {
   std::string clock_problem_;
 };
 
-ReplicaState replica_state(const ReplicationGroup& group);
+ReplicaState replica_state(const ReplicationGroup& group, const Lifecycle& lifecycle);
 
 }  // namespace capstan::node

@@ -146,7 +146,7 @@ Result<std::unique_ptr<Store>> Node::Parts::open_data() {
 void Node::Parts::maintain_stores() {
   stores.tick();
   for (const ReplicationGroup& group : machine->groups().all()) {
-    if (!group.retired) stores.maintain(group.id, replica_state(group));
+    if (!group.retired) stores.maintain(group.id, replica_state(group, machine->lifecycle()));
   }
   monitor->observe();
   if (on_exit && machine->lifecycle().must_exit()) {

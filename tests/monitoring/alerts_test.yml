@@ -142,7 +142,7 @@ tests:
         exp_alerts:
           - exp_labels: {severity: critical, instance: n1}
             exp_annotations:
-              summary: "n1: acknowledged writes were lost with replaced disks"
+              summary: "n1: acknowledged writes were lost with replaced or corrupted disks"
               description: "Stop replacing nodes. Keep the old disks, or restore a backup."
   - interval: 1m
     input_series:

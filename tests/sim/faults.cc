@@ -296,13 +296,6 @@ void Faults::strike_damage(const char* kind) {
   restart_later(node, some(kMillisecond, 500 * kMillisecond));
 }
 
-void Faults::note_loss_alarm() {
-  disks_were_lost_ = disks_were_lost_ || std::ranges::all_of(nodes_, [this](const auto& node) {
-    return !members_.is_member(node->number()) ||
-           log_.held_since(node->number(), Effect::kCorrupt, 0);
-  });
-}
-
 void Faults::note_damage(int node, FaultModel::Damage damage) {
   (damage.replaced ? disks_were_replaced_ : disks_were_lost_) = true;
   if (members_.changed()) counters_.add("disk damaged after a membership change");
@@ -397,6 +390,12 @@ void Faults::damage_base(int node) {
   books_were_lost_ = true;
   log_.note(node, Effect::kCorrupt);
   log_.begin(node, Effect::kFilling);
+  all_rebuilt_at_once_ =
+      all_rebuilt_at_once_ || std::ranges::all_of(nodes_, [this](const auto& each) {
+        const int other = each->number();
+        return !members_.is_member(other) || (log_.held_since(other, Effect::kCorrupt, 0) &&
+                                              log_.is_open(other, Effect::kFilling));
+      });
   if (lost > 0) log_.note(node, Effect::kNewDisk);
   // What a removed member has left to this one alone nobody brings back.
   disks_were_lost_ = disks_were_lost_ || lost > 0 || members_.removed();

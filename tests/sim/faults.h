@@ -83,9 +83,9 @@ class Faults {
     const auto held = [&](Effect effect) { return log_.held_since(node, effect, time); };
     return held(Effect::kNewDisk) || held(Effect::kCorrupt) || held(Effect::kRemoval);
   }
-  // A corrupted backend is not a surviving copy (docs/consistency.md). If every member has had one,
-  // a loss that a node reports is within the guarantees. A loss without an alarm is not.
-  void note_loss_alarm();
+  // A corrupted backend is not a surviving copy (docs/consistency.md). If all members have had one
+  // at the same time, a reported loss is within the guarantees. A loss without an alarm is not.
+  void note_loss_alarm() { disks_were_lost_ = disks_were_lost_ || all_rebuilt_at_once_; }
   // The conflict log and the write ledger of a replaced disk are gone.
   bool disks_were_replaced() const { return disks_were_replaced_; }
   // What nodes had noted of the fate of writes.
@@ -160,6 +160,7 @@ class Faults {
   std::optional<RestoreSource> restore_source_;
   std::set<int> started_unfilled_, salvaging_;
   std::uint64_t struck_ = 0;
+  bool all_rebuilt_at_once_ = false;
   bool disks_were_lost_ = false, books_were_lost_ = false, disks_were_replaced_ = false;
   bool stopped_ = false;
   MemberId alarm_;
