@@ -222,7 +222,8 @@ foreach(mode cp ap)
     COMMAND ${python} ${root}/tests/operations/extreme_test.py ${program} full/${mode})
 endforeach()
 foreach(name matrix lost_files disk_space ap_replica auth budget connections http network
-    permissions client figures workloads scripts replay bench lifecycle rollout orphans sentinel)
+    permissions client figures workloads scripts replay bench lifecycle rollout orphans sentinel
+    stores)
   capstan_suite(operations/${name}_all LABELS integration long SECONDS 300
     REALTIME ${realtime_slots}
     COMMAND ${python} ${root}/tests/operations/${name}_test.py ${program} --all)
@@ -247,6 +248,7 @@ set_tests_properties(operations/upgrade_from_0.1.0 operations/tests_of_0.1.0
   PROPERTIES RESOURCE_LOCK release_0.1.0)
 set_tests_properties(operations/upgrade_from_0.2.0 operations/tests_of_0.2.0 operations/rollout_all
   PROPERTIES RESOURCE_LOCK release_0.2.0)
+set_tests_properties(operations/stores_all PROPERTIES RESOURCE_LOCK "release_0.1.0;release_0.2.0")
 
 file(GLOB scripts RELATIVE ${CMAKE_CURRENT_SOURCE_DIR} CONFIGURE_DEPENDS
   tools/*_test.py pages/*_test.py)

@@ -78,8 +78,12 @@ void Rebuild::erase_restored() {
 
 void Rebuild::tick() {
   if (!has_salvage_ && has_rows_) erase_restored();
-  if (!has_salvage_ || state_.filling) return;
-  if (!stability_.synced_with_all() && !mutants::back_early) return;
+  if (state_.filling || (!stability_.synced_with_all() && !mutants::back_early)) return;
+  if (!has_salvage_) {
+    return increments_.withdraw_duplicates([this](const std::string& key, const Cell& cell) {
+      return has_expired(row_of(0, key), cell);  // no backend has the number 0
+    });
+  }
   std::vector<std::pair<std::string, Cell>> rows;
   table_.scan(Space::kMeta, first_pending(), kKeptEnd, [&](ByteView name, ByteView value) {
     rows.emplace_back(name.substr(kKeptPrefix.size()), decode_cell(value));
@@ -219,15 +223,24 @@ void Rebuild::repeat_reset(const std::string& key, const Counter& salvaged) {
 }
 
 void Rebuild::restore_slot(const std::string& key, const CounterSlot& slot) {
+  if (increments_.covers(slot)) return;
   const Cell now = cells_.load(key).value_or(Cell());
   const CounterSlot* known = now.counter.find(slot.actor);
   const bool same = known != nullptr && known->begun == slot.begun;
-  const Amount rest = slot.total - (same && known->last > slot.seen ? known->total : slot.taken);
+  CounterSlot missing = slot;
+  if (same && known->last > slot.seen) {
+    missing.seen = known->last;
+    missing.taken = known->total;
+  }
+  if (!missing.live()) return;
+  const Amount rest = missing.value();
   // The peers may have reset and collected their part of the slot, so its amount is unknown.
   const bool collected =
       !same && causal_.context(bucket_of(key)).covers(Dot{slot.actor, slot.begun});
-  if (rest == 0 || (!collected && slot.actor.node == causal_.node())) {
-    writer_.add(key, rest, slot.kind);
+  if (rest == 0) {
+    writer_.add(key, 0, slot.kind);
+  } else if (!collected && slot.actor.node == causal_.node()) {
+    increments_.restore(key, missing);
   } else {
     log_uncertain(key, slot.dot(), rest, slot.kind, now);
   }

@@ -18,7 +18,7 @@
 // No write may be applied twice, so restoring waits for a sync with every member. Several replicas
 // can be corrupted at once, so each restores only its own writes and those of removed members. The
 // increments of a removed member go to the conflict log, because two replicas may have salvaged
-// them.
+// them. ap/replica/restored_increments.h handles old copies of the data directory.
 #pragma once
 
 #include <cstdint>
@@ -27,6 +27,7 @@
 
 #include "ap/replica/local_writer.h"
 #include "ap/replica/refill.h"
+#include "ap/replica/restored_increments.h"
 #include "ap/replica/stability.h"
 
 namespace capstan::ap {
@@ -83,6 +84,7 @@ class Rebuild {
   CellStore& cells_;
   const Stability& stability_;
   LocalWriter& writer_;
+  RestoredIncrements increments_{causal_, cells_, writer_};
   RefillState state_;
   bool has_salvage_ = false;
   bool has_rows_ = false;  // salvaged ones, including those that are restored

@@ -6,6 +6,7 @@ import signal
 import time
 from pathlib import Path
 
+import old_release
 from cluster import (AP_IN_AP, AP_IN_CP, CP_IN_AP, DEFAULT_AP, DEFAULT_CP, MODES, PLACEMENTS,
                      Cluster, Refused, assert_equal, case, cluster_case, eventually_equal, main,
                      node_case, wait_until)
@@ -69,6 +70,55 @@ def a_read_repairs_only_the_corrupted_store(cluster, placement):
     assert_equal(wait_until(lambda: node.check_running()
                             and node.redis("GET", placement.prefix + "k")), VALUE)
     expect_repair(node, placement)
+
+
+@case([None, *old_release.RELEASES], sample=lambda release: release is None)
+def a_salvaged_increment_counts_once_beside_an_old_copy(release):
+    """A given release must open the rebuilt stores afterwards."""
+    hold = [f"--max-cluster-version={release.cluster_version}"] if release else []
+    with Cluster.of(DEFAULT_AP, flags=[SCRUB, *hold]) as cluster:
+        node, *others = cluster.nodes
+
+        def check():
+            cluster.wait_converged()
+            for each in cluster.nodes:
+                eventually_equal(lambda: each.redis("GET", "count"), "11")
+                assert_equal(sorted(each.redis("KEYS", "*")), ["count", DEFAULT_AP.prefix + "k"])
+                assert_equal(each.redis("DBSIZE"), 2)
+
+        node.redis("INCRBY", "count", 1)
+        wait_until((node.data / "replicated").exists, "the marker")
+        write_and_checkpoint(cluster)
+        for other in others:
+            other.stop()
+        node.redis("INCRBY", "count", 10)
+        node.stop()
+        copy = node.copy_data()
+        flip_a_bit(node, DEFAULT_AP)
+        node.start()
+        wait_until((node.data / "base.quarantined").exists, "the scrub")
+        for other in others:
+            other.start()
+        expect_repair(node, DEFAULT_AP)
+        check()
+        if release:
+            cluster.stop()
+            for each in cluster.nodes:
+                each.program, each.flags = old_release.program(release), []
+        else:
+            node.restore_data(copy)
+        cluster.start()
+        check()
+
+
+@node_case(on="ap", flags=["--max-reply-bytes=16MiB"])
+def the_write_ledger_obeys_the_reply_limit(node):
+    fields = [word for field in range(1000) for word in (field, "v")]
+    node.pipeline([("HSET", "h", *fields)] * 100)
+    assert_equal(len(node.json("/api/v1/books")["superseded"]), 99_000)
+    for _ in range(12):
+        node.pipeline([("HSET", "h", *fields)] * 100)
+    assert "--max-reply-bytes" in str(node.http("/api/v1/books"))[:1000]
 
 
 @cluster_case([DEFAULT_AP, AP_IN_CP], flags=[SCRUB])

@@ -139,7 +139,7 @@ inline std::string crash_follows_restore() {
   world.run(kSecondTicks);
   world.cut({{0}, {1, 2}});
   world.run(kSecondTicks);
-  REQUIRE(redis(world, 0, "incrby count 3") == "3");
+  REQUIRE(redis(world, 0, "incrby count 3; sadd set m") == "3; 1");
   world.run(2 * kSecondTicks);
   world.crash(0);
   world.damage(0);
@@ -154,10 +154,49 @@ inline std::string crash_follows_restore() {
   REQUIRE(!world.engine(0).keeps_back());
   world.on_send = nullptr;
   world.crash(0);
+  const bool removed = redis(world, 2, "srem set m") == "1";
   world.start(0);
   world.run(5 * kSecondTicks);
+  if (redis(world, 2, "scard set") != (removed ? "0" : "1")) return "the element is wrong";
   const std::string count = redis(world, 2, "get count");
   return count == "3" ? "" : "the counter is " + count;
+}
+
+// A replica restores its salvaged increments, and then goes back to the listed copies in turn.
+// Copy 0 has one of the two increments, copy 1 has both, and copy 2 has the salvaged rows.
+inline std::string old_copies_follow_restore(const std::vector<std::size_t>& order) {
+  EngineWorld world(3);
+  world.run(kSecondTicks);
+  redis(world, 0, "incrby shared 100");
+  world.run(kSecondTicks);
+  world.cut({{0}, {1, 2}});
+  world.run(kSecondTicks);
+  std::vector<EngineWorld::Backup> copies;
+  for (int i = 0; i < 2; ++i) {
+    redis(world, 0, "incrby own 3; incrby shared 3; hincrbyfloat h f 0.25");
+    world.run(2 * kSecondTicks);
+    copies.push_back(world.back_up(0));
+  }
+  world.crash(0);
+  world.damage(0);
+  copies.push_back(world.back_up(0));
+  world.heal();
+  for (std::size_t step = 0;; ++step) {
+    world.start(0);
+    world.run(5 * kSecondTicks);
+    for (std::size_t node = 0; node < 3; ++node) {
+      const std::string sums = redis(world, node, "get own; get shared; hget h f");
+      if (sums != "6; 106; 0.5") return "step " + std::to_string(step) + ": " + sums;
+      if (world.status(node).keys != 3) return "a receipt counts as a key";
+    }
+    if (step == order.size()) return "";
+    world.crash(0);
+    world.restore(0, copies[order[step]]);
+  }
+}
+inline std::string copy_of_rebuild_returns() { return old_copies_follow_restore({2, 2}); }
+inline std::string copy_with_original_returns() {
+  return old_copies_follow_restore({1, 1, 2});
 }
 
 // A member leaves while the other one has not opened the Raft log of the keyspaces.

@@ -404,6 +404,11 @@ TEST_CASE("ap refill: a crash directly after a restore does not repeat the incre
   CHECK(crash_follows_restore() == "");
 }
 
+TEST_CASE("refill: an old copy of the directory does not count a restored increment again") {
+  CHECK(copy_of_rebuild_returns() == "");
+  CHECK(copy_with_original_returns() == "");
+}
+
 TEST_CASE("ap refill: salvaged writes keep their TTLs") {
   EngineWorld world(3);
   world.run_data(0, {"sadd", "known", "replicated"});
