@@ -51,10 +51,10 @@ CAPSTAN_NODE_MUTANT(damaged_record_founds);     // such a node counts as an empt
 CAPSTAN_NODE_MUTANT(outdated_keyspace_serves);  // keyspaces take writes during a log recovery
 CAPSTAN_NODE_MUTANT(rollback_noticed_late);     // they do until the next tick
 CAPSTAN_NODE_MUTANT(foreign_increment_reported);  // a misrouted increment is also an orphan
-CAPSTAN_NODE_MUTANT(former_replica_trusted);    // a replica that has left proves a peer outdated
-CAPSTAN_NODE_MUTANT(removed_member_rebuilds);   // a removed member is told that it lacks data
-CAPSTAN_NODE_MUTANT(new_log_not_awaited);       // a new disk is ready before it has its vote
-CAPSTAN_NODE_MUTANT(unacknowledged_is_loss);    // a write that its origin never stored counts
+CAPSTAN_NODE_MUTANT(former_replica_trusted);      // a replica that has left proves a peer outdated
+CAPSTAN_NODE_MUTANT(removed_member_rebuilds);     // a removed member is told that it lacks data
+CAPSTAN_NODE_MUTANT(new_log_not_awaited);         // a new disk is ready before it has its vote
+CAPSTAN_NODE_MUTANT(unacknowledged_is_loss);      // a write that its origin never stored counts
 
 #undef CAPSTAN_NODE_MUTANT
 

@@ -195,9 +195,7 @@ inline std::string old_copies_follow_restore(const std::vector<std::size_t>& ord
   }
 }
 inline std::string copy_of_rebuild_returns() { return old_copies_follow_restore({2, 2}); }
-inline std::string copy_with_original_returns() {
-  return old_copies_follow_restore({1, 1, 2});
-}
+inline std::string copy_with_original_returns() { return old_copies_follow_restore({1, 1, 2}); }
 
 // A member leaves while the other one has not opened the Raft log of the keyspaces.
 inline std::string member_leaves_before_log_opens() {
