@@ -259,10 +259,19 @@ void VirtualCluster::books(std::uint32_t node, std::function<void(Result<BooksRe
 
 void VirtualCluster::conflicts(std::uint32_t node,
                                std::function<void(Result<std::vector<Conflict>>)> done) {
-  ask(node, ConflictsRequest{.after = 0, .limit = SIZE_MAX}, [done = std::move(done)](Reply reply) {
-    auto* log = std::get_if<ConflictsResult>(&reply.body);
-    log ? done(std::move(log->conflicts)) : done(fail(ErrorCode::kInvalid, reply.detail));
-  });
+  // One reply for the whole log could exceed the reply limit.
+  constexpr std::size_t kPage = 50'000;
+  const auto read = [this, node, done = std::move(done)](auto self,
+                                                         std::vector<Conflict> all) -> void {
+    const ConflictsRequest page{.after = all.empty() ? 0 : all.back().number, .limit = kPage};
+    ask(node, page, [self, done, all = std::move(all)](Reply reply) mutable {
+      auto* log = std::get_if<ConflictsResult>(&reply.body);
+      if (log == nullptr) return done(fail(ErrorCode::kInvalid, reply.detail));
+      for (Conflict& each : log->conflicts) all.push_back(std::move(each));
+      log->conflicts.size() < kPage ? done(std::move(all)) : self(self, std::move(all));
+    });
+  };
+  read(read, {});
 }
 
 void VirtualCluster::status(std::uint32_t node, std::function<void(Result<StatusResult>)> done) {

@@ -121,6 +121,19 @@ def the_write_ledger_obeys_the_reply_limit(node):
     assert "--max-reply-bytes" in str(node.http("/api/v1/books"))[:1000]
 
 
+@cluster_case(on="ap", size=2, flags=["--max-reply-bytes=16MiB"])
+def a_large_page_of_conflicts_obeys_the_reply_limit(cluster):
+    n1 = cluster.nodes[0]
+    cluster.partition(n1)
+    for node in cluster.nodes:
+        node.pipeline(("SET", f"{i:08000}", node.name) for i in range(3200))
+    cluster.heal()
+    eventually_equal(lambda: n1.json("/api/v1/conflicts?limit=1")["total"], 3200)
+    page = n1.json("/api/v1/conflicts?after=2000")["conflicts"]
+    assert_equal([entry["number"] for entry in page], list(range(2001, 3001)))
+    assert "--max-reply-bytes" in str(n1.http("/api/v1/conflicts?limit=3200"))[:1000]
+
+
 @cluster_case([DEFAULT_AP, AP_IN_CP], flags=[SCRUB])
 def corruption_of_every_replica_raises_the_alarm_and_keeps_the_files(cluster, placement):
     def alarms():
