@@ -154,7 +154,7 @@ export class Cluster {
       .map((node) => ({ name: node.name, ...node.status.lifecycle }));
     const rebuilding = lifecycles.filter(({ state }) => state === 'rebuilding');
     if (lifecycles.some((node) => node.data_loss)) {
-      words.push('Acknowledged writes were lost with replaced disks.');
+      words.push('Acknowledged writes were lost with replaced or corrupted disks.');
     } else if (rebuilding.length > 0) {
       words.push(`${subject(rebuilding.map(({ name }) => name))} rebuilding.`);
     } else if (this.same.length === 1) {
