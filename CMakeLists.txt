@@ -29,7 +29,17 @@ pkg_check_modules(SYSTEMD REQUIRED IMPORTED_TARGET libsystemd)
 pkg_check_modules(SIMDJSON REQUIRED IMPORTED_TARGET simdjson)
 pkg_check_modules(HIREDIS REQUIRED IMPORTED_TARGET hiredis)
 # This build of Lua raises errors as C++ exceptions, so destructors run.
-pkg_check_modules(LUA REQUIRED IMPORTED_TARGET lua5.1-c++)
+pkg_check_modules(LUA REQUIRED lua5.1-c++)
+add_library(capstan_lua INTERFACE)
+target_include_directories(capstan_lua SYSTEM INTERFACE ${LUA_INCLUDE_DIRS})
+# It is linked statically, so that an update cannot change the result of a logged script.
+foreach(part cjson bitop c++)
+  find_library(LUA_ARCHIVE_${part} liblua5.1-${part}.a REQUIRED)
+  target_link_libraries(capstan_lua INTERFACE ${LUA_ARCHIVE_${part}})
+endforeach()
+# See net/script/lua_math.cc.
+target_link_libraries(capstan_lua INTERFACE -Wl,--wrap=__sprintf_chk,-u,__wrap___sprintf_chk)
+find_path(MSGPACK_INCLUDE msgpack/unpack.hpp REQUIRED)  # header-only
 pkg_check_modules(YAML REQUIRED IMPORTED_TARGET yaml-cpp)
 find_package(absl REQUIRED)
 find_package(spdlog REQUIRED)
@@ -64,6 +74,7 @@ add_library(capstan_crdt INTERFACE)
 target_link_libraries(capstan_crdt INTERFACE capstan_core)
 
 capstan_library(capstan_datatypes capstan_crdt PRIVATE PkgConfig::MPFR)
+capstan_unit(capstan_datatypes stream FILES datatypes/stream/*.cc)
 capstan_unit(capstan_datatypes all FILES datatypes/*.cc)
 
 capstan_library(capstan_engine capstan_datatypes PRIVATE PkgConfig::SODIUM)
@@ -97,13 +108,14 @@ target_compile_definitions(capstan_web PRIVATE CAPSTAN_WEB="${CMAKE_SOURCE_DIR}/
 set_target_properties(capstan_web PROPERTIES CXX_COMPILER_LAUNCHER "" UNITY_BUILD OFF)
 
 capstan_library(capstan_net capstan_cp capstan_ap PRIVATE capstan_web capstan_schema
-  PkgConfig::UV PkgConfig::NGHTTP2 OpenSSL::SSL PkgConfig::ZLIB ${WSLAY})
+  PkgConfig::UV PkgConfig::NGHTTP2 OpenSSL::SSL PkgConfig::ZLIB ${WSLAY} PkgConfig::MPFR capstan_lua)
 target_include_directories(capstan_net SYSTEM PRIVATE ${BEAST_INCLUDE})
 capstan_unit(capstan_net http_reader FILES net/http/http_reader.cc)
 capstan_unit(capstan_net peer FILES net/io/*.cc net/peer/*.cc net/client/grpc_*.cc)
 capstan_unit(capstan_net http_client COLD FILES net/client/*.cc)
 capstan_unit(capstan_net http FILES net/http/*.cc)
 capstan_unit(capstan_net pubsub FILES net/pubsub/*.cc)
+capstan_unit(capstan_net script FILES net/script/*.cc)
 capstan_unit(capstan_net server FILES net/*.cc LOCAL reasons:Row reasons:kRows service_claim:hex)
 
 capstan_library(capstan_node capstan_net PRIVATE PkgConfig::SODIUM PkgConfig::SYSTEMD)
@@ -124,7 +136,7 @@ capstan_library(capstan_sim capstan_node capstan_fake_disk)
 capstan_unit(capstan_sim all FILES sim/*.cc EXCEPT sim/fake_disk.cc)
 
 capstan_library(capstan_lab capstan_cli capstan_sim capstan_web PRIVATE PkgConfig::EDIT
-  PkgConfig::SIMDJSON PkgConfig::HIREDIS PkgConfig::LUA)
+  PkgConfig::SIMDJSON PkgConfig::HIREDIS capstan_lua)
 # The runtime of workload scripts becomes a string literal.
 file(READ lab/run/script_runtime.lua script_runtime)
 set_property(DIRECTORY APPEND PROPERTY CMAKE_CONFIGURE_DEPENDS lab/run/script_runtime.lua)

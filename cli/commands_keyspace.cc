@@ -143,6 +143,8 @@ OrExit<KeyspaceRule> wanted_rule(Cli& cli, const std::string& prefix) {
   }
   rule.siblings = word_of<SiblingRule>(cli, "siblings", kSiblingWords, good);
   if (!good) return invalid("siblings", "refuse, latest or keep");
+  rule.scripts = word_of<ScriptRule>(cli, "scripts", kScriptWords, good);
+  if (!good) return invalid("scripts", "read or write");
   if (cli.flags().has("types")) {
     const auto types = key_types_of(cli.flags().text("types"));
     if (!types) return invalid("types", "one or more of " + capstan::to_text(~KeyTypes()));
@@ -196,13 +198,32 @@ int drop(Cli& cli, const KeyspaceRule& rule) {
                     : name + " was dropped; its keys remain in CP mode");
 }
 
+int set_scripts(Cli& cli, const KeyspaceRule& rule) {
+  if (cli.flags().source("consistency") == Source::kFlag) {
+    return cli.usage("set takes either --scripts or --consistency. Nothing changed.");
+  }
+  bool good = true;
+  const auto scripts = word_of<ScriptRule>(cli, "scripts", kScriptWords, good);
+  if (!scripts) return cli.usage(cli.flags().invalid("scripts", "read or write").sentence);
+  const auto answer = cli.ask_ok(KeyspaceRequest{.action = KeyspaceRequest::Action::kConfigure,
+                                                 .rule = {.prefix = rule.prefix, .scripts = scripts}});
+  if (!answer) return answer.error();
+  return done(cli, *answer,
+              keyspace_name(rule.prefix) +
+                  (scripts == ScriptRule::kWrite
+                       ? " now lets scripts write in AP mode, where locks and unique IDs are unsafe"
+                       : " now lets scripts only read in AP mode"));
+}
+
 int set_levels(Cli& cli, const KeyspaceRule& rule) {
   for (const std::string flag : {"mode", "merge", "durability", "siblings", "types"}) {
     if (cli.flags().source(flag) != Source::kFlag) continue;
     return cli.usage("set cannot change --" + flag + ". Nothing changed.");
   }
+  if (cli.flags().has("scripts")) return set_scripts(cli, rule);
   if (!cli.flags().has("consistency")) {
-    return cli.usage("set requires --consistency=LEVELS; the value default clears the levels.");
+    return cli.usage(
+        "set requires --consistency=LEVELS or --scripts=RULE; the level default clears the levels.");
   }
   const auto answer = cli.ask_ok(
       KeyspaceRequest{.action = KeyspaceRequest::Action::kConfigure,
@@ -228,6 +249,7 @@ int show(Cli& cli, const KeyspaceRule& rule) {
               (rule.merge == MergeRule::kNone ? "" : ", merge rule " + merge_of(rule)) +
               (rule.siblings ? ", siblings: " + std::string(to_text(*rule.siblings)) : "") +
               (rule.consistency.empty() ? "" : ", consistency " + to_text(rule.consistency)) +
+              (rule.scripts == ScriptRule::kWrite ? ", scripts: write" : "") +
               ", epoch " + std::to_string(rule.epoch.value) + "\n");
     const auto alone = rule.mode == Mode::kCp ? orphans_text(cli, rule) : std::string();
     if (!alone) return alone.error();
@@ -378,7 +400,7 @@ int say_why_it_stays(Cli& cli, const KeyspaceRule& begun) {
         "--without=NAME excludes an unreachable member and keeps its unreplicated writes as "
         "orphans.";
   } else {
-    why += "a key was attached to a lease during the switch. No data was lost.";
+    why += "a key was attached to a lease during the switch, or became a stream. No data was lost.";
   }
   cli.complain(why);
   return keys ? kExitRefused : keys.error();
@@ -526,7 +548,7 @@ extern const Subcommand kKeyspaceCommand = {
     list            list the keyspaces
     create          create a keyspace, migrating existing keys
     show            show its replicas
-    set             set its default consistency levels
+    set             set --consistency or --scripts
     certificates    show its migration reports
     scores          count write outcomes per keyspace
     drop            remove it; an AP keyspace also loses its keys

@@ -26,6 +26,8 @@
 #include "datatypes/key_removal.h"
 #include "datatypes/list_commands.h"
 #include "datatypes/name_index.h"
+#include "datatypes/script_call.h"
+#include "datatypes/stream_commands.h"
 
 namespace capstan {
 
@@ -187,7 +189,7 @@ DataResult exists(DataStore& store, const Args& args) {
 
 DataResult type(DataStore& store, const Args& args) {
   if (store.has(args[1])) return {DataWord{"string"}};
-  for (const DataType type : kDataTypes) {
+  for (const DataType type : types_in(store)) {
     if (Elements(store, args[1], type).size() > 0) return {DataWord{std::string(name_of(type))}};
   }
   return {DataWord{"none"}};
@@ -257,7 +259,7 @@ DataResult memory_usage(DataStore& store, const Args& args) {
   const std::optional<std::string> value = store.get(args[1]);
   if (!value && !has_collection(store, args[1])) return {};
   std::size_t total = args[1].size() + (value ? value->size() : 0);
-  for (const DataType type : kDataTypes) {
+  for (const DataType type : types_in(store)) {
     const Elements elements(store, args[1], type);
     if (elements.size() == 0) continue;
     std::size_t rows = 0, bytes = 0;
@@ -274,7 +276,7 @@ DataResult memory_usage(DataStore& store, const Args& args) {
 DataResult part(DataStore& store, const Args& args) {
   if (args[2].empty()) return error("ERR syntax error");
   const auto type = static_cast<DataType>(args[2].at(0));
-  if (std::ranges::count(kDataTypes, type) == 0) return error("ERR syntax error");
+  if (std::ranges::count(kTypesWithoutStreams, type) == 0) return error("ERR syntax error");
   const Elements elements(store, args[1], type);
   if (!elements.usable()) return wrong_type();
   auto left = static_cast<std::size_t>(integer(args[4]).value_or(0));
@@ -531,6 +533,8 @@ std::string_view name_of(DataType type) {
       return "register";
     case DataType::kSet:
       return "set";
+    case DataType::kStream:
+      return "stream";
     case DataType::kSortedSet:
       return "zset";
     case DataType::kGeneration:
@@ -553,9 +557,11 @@ std::string sum_text(const std::string& text, std::int64_t by) {
 
 std::span<const DataCommand> data_commands() {
   static const std::vector<DataCommand> all = [] {
-    std::vector<DataCommand> merged;
-    std::ranges::merge(kCommands, list_commands(), std::back_inserter(merged), {},
-                       &DataCommand::name, &DataCommand::name);
+    std::vector<DataCommand> merged(kCommands.begin(), kCommands.end());
+    for (const auto more : {list_commands(), script_commands(), stream::commands()}) {
+      merged.insert(merged.end(), more.begin(), more.end());
+    }
+    std::ranges::sort(merged, {}, &DataCommand::name);
     return merged;
   }();
   return all;
@@ -577,7 +583,7 @@ const DataCommand* command_of(const DataRequest& request) {
 
 DataResult run_data(DataStore& store, const DataRequest& request) {
   const DataCommand* command = command_of(request);
-  CAPSTAN_ASSERT(command != nullptr);
+  CAPSTAN_ASSERT(command != nullptr && !is_script(*command));
   if (command->run == end) return end(store, request.args);
   const bool writes = command->kind != DataCommand::Kind::kReads;
   const bool clears = writes && !store.context().legacy_rules();

@@ -52,7 +52,7 @@ struct DataCommand {
   Kind kind;
   int first_key, last_key, key_step;  // where among the arguments its keys are; -1: to the end
   int element_step;  // behind a single key, each so many is the name of an element; 0: none is
-  DataResult (*run)(DataStore& store, const Args& args);
+  DataResult (*run)(DataStore& store, const Args& args);  // null for datatypes/script_call.h
   Access access;
   // The type of the key that the command creates. nullopt: it creates none, or keeps the type.
   std::optional<KeyType> writes = {};

@@ -55,6 +55,27 @@ inline bool is(const std::string& text, std::string_view word) {
 
 // ---- One collection -----------------------------------------------------------------------------
 
+// Each lookup is charged, so a store without streams must not look for them: its commands could
+// otherwise exceed a limit here and not on a member with an earlier release.
+inline std::span<const DataType> types_in(const DataStore& store) {
+  if (store.context().has_streams()) return kDataTypes;
+  return kTypesWithoutStreams;
+}
+
+// Names the keyspace event of the list or stream rows in its scope, which a request budget may end
+// early.
+class EventScope {
+ public:
+  EventScope(DataStore& store, std::string_view event) : store_(store) {
+    store_.context().name_list_event(event);
+  }
+  EventScope(const EventScope&) = delete;
+  ~EventScope() { store_.context().name_list_event({}); }
+
+ private:
+  DataStore& store_;
+};
+
 inline std::uint64_t generation_of(const DataStore& store, const std::string& key) {
   const std::optional<std::string> text = store.get(generation_name(key));
   return text ? static_cast<std::uint64_t>(integer(*text).value_or(0)) : 0;
@@ -77,7 +98,7 @@ class Elements {
   // either is there for its own commands.
   bool usable() const {
     if (size() > 0) return true;
-    return !store_.get(key_) && std::ranges::none_of(kDataTypes, [&](DataType other) {
+    return !store_.get(key_) && std::ranges::none_of(types_in(store_), [&](DataType other) {
       return other != type_ &&
              tally_of(store_.table(), collection_name(key_, other, generation_)) > 0;
     });
@@ -158,7 +179,7 @@ bool each_row(DataStore& store, const std::string& key, const Visit& visit) {
   bool any = store.has(key);
   if (any) visit(key);
   const std::uint64_t generation = generation_of(store, key);
-  for (const DataType type : kDataTypes) {
+  for (const DataType type : types_in(store)) {
     const Elements elements(store, key, type, generation);
     if (elements.size() == 0) continue;
     std::vector<std::string> all;
@@ -175,7 +196,7 @@ template <class Visit>
 bool each_row_of_some(DataStore& store, const std::string& key, std::size_t& left,
                       const Visit& visit) {
   const std::uint64_t generation = generation_of(store, key);
-  for (const DataType type : kDataTypes) {
+  for (const DataType type : types_in(store)) {
     const Elements elements(store, key, type, generation);
     if (elements.size() == 0) continue;
     std::vector<std::string> some;
@@ -196,7 +217,7 @@ bool each_row_of_some(DataStore& store, const std::string& key, std::size_t& lef
 inline bool has_collection(const DataStore& store, const std::string& key) {
   if (collections(store.table()) == 0) return false;
   const std::uint64_t generation = generation_of(store, key);
-  return std::ranges::any_of(kDataTypes, [&](DataType type) {
+  return std::ranges::any_of(types_in(store), [&](DataType type) {
     return tally_of(store.table(), collection_name(key, type, generation)) > 0;
   });
 }

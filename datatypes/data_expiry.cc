@@ -128,8 +128,9 @@ void forget_moments(DataStore& store, const KeyBounds& bounds) {
 }
 
 bool counts_time(const DataRequest& request) {
-  constexpr std::string_view kCommands[] = {"end",       "getex",       "pexpire",
-                                            "pexpireat", "pexpiretime", "set"};
+  constexpr std::string_view kCommands[] = {
+      "end", "getex", "pexpire",    "pexpireat", "pexpiretime", "script.read", "script.run",
+      "set", "xadd",  "xautoclaim", "xclaim",    "xgroup",      "xreadgroup"};
   return !request.args.empty() &&
          std::ranges::find(kCommands, request.args[0]) != std::end(kCommands);
 }

@@ -22,7 +22,7 @@ bool has_any(const DataStore& store, const std::string& key) {
 std::optional<DataResult> put_under(DataStore& store, const std::string& from,
                                     const std::string& to) {
   std::deque<Row> rows;
-  for (const DataType type : kDataTypes) {
+  for (const DataType type : types_in(store)) {
     const Elements elements(store, from, type), into(store, to, type);
     bool fits = true;
     elements.each([&](ByteView element, ByteView value) {

@@ -35,6 +35,8 @@ class DataContext {
   // of that release.
   virtual bool legacy_rules() const { return false; }
 
+  virtual bool has_streams() const { return false; }
+
   // Whether any key has a TTL (datatypes/expiry.h).
   virtual bool expires() const = 0;
   virtual std::int64_t now() const = 0;  // ms

@@ -119,6 +119,10 @@ void element_changed(Table& table, IndexBatch& batch, ByteView element,
     const std::uint64_t count = change(table, collection, by, revision);
     const bool came_or_went = is ? count == 1 : count == 0;
     if (came_or_went && is_clients(collection)) change(table, kCollections, by);
+    if (came_or_went && collection.back() == static_cast<char>(DataType::kStream)) {
+      change(table, kStreamIndex, by);
+      change(table, std::string(kStreamIndex).append(collection), by);
+    }
     // The expiry row of a retired collection takes it out of the count.
     const bool is_expiry_row = collection.back() == static_cast<char>(DataType::kExpiry);
     if (is_expiry_row && is_client_collection(element.substr(size)))

@@ -16,6 +16,7 @@
 
 #include <cstdint>
 #include <optional>
+#include <span>
 #include <string>
 
 #include "core/api/key_range.h"
@@ -31,6 +32,7 @@ enum class DataType : char {
   kRegister = 'r',  // those of datatypes/data_registers.h
   kSketch = 'p',
   kSet = 's',
+  kStream = 'x',  // datatypes/stream/stream.h
   kSortedSet = 'z',
   kGeneration = 'g',  // one row, which holds the current generation of its key
   // No client's; one of each for all keys.
@@ -40,7 +42,11 @@ enum class DataType : char {
 };
 inline constexpr DataType kDataTypes[] = {
     DataType::kHash,     DataType::kDocument, DataType::kSketch,   DataType::kList,
-    DataType::kRegister, DataType::kSet,      DataType::kSortedSet};
+    DataType::kRegister, DataType::kSet,      DataType::kSortedSet, DataType::kStream};
+inline constexpr auto kTypesWithoutStreams = std::span(kDataTypes).first<std::size(kDataTypes) - 1>();
+// In Space::kTally, this row counts the streams. Each also has a row with its collection's name
+// behind this prefix.
+inline constexpr ByteView kStreamIndex = "x";
 
 inline bool is_element(ByteView name) { return name.starts_with(kElementArea); }
 

@@ -37,7 +37,7 @@ bool remove_key(DataStore& store, const std::string& key, RemovalCause cause,
     if (has_ended(store, key)) return false;
     std::size_t elements = 0;
     if (has_collection(store, key)) {
-      for (const DataType type : kDataTypes) elements += Elements(store, key, type).size();
+      for (const DataType type : types_in(store)) elements += Elements(store, key, type).size();
     }
     if (elements > allowance) {
       store.remove_later(key);
@@ -55,7 +55,7 @@ bool remove_key(DataStore& store, const std::string& key, RemovalCause cause,
   const std::uint64_t generation = generation_of(store, key);
   std::vector<std::string> live;
   std::size_t rows = 0;
-  for (const DataType type : kDataTypes) {
+  for (const DataType type : types_in(store)) {
     std::string collection = collection_name(key, type, generation);
     const std::size_t size = tally_of(store.table(), collection);
     rows += size;

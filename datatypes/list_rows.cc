@@ -15,19 +15,6 @@ namespace {
 // largest values must fit the default reply limit.
 constexpr std::size_t kListChunkRowsMax = 32;
 
-// Names the keyspace event of the writes in its scope, which a request budget may end early.
-class ListEventScope {
- public:
-  ListEventScope(DataStore& store, std::string_view event) : store_(store) {
-    store_.context().name_list_event(event);
-  }
-  ListEventScope(const ListEventScope&) = delete;
-  ~ListEventScope() { store_.context().name_list_event({}); }
-
- private:
-  DataStore& store_;
-};
-
 }  // namespace
 
 std::string ListRows::position_at(std::size_t index) const {
@@ -100,7 +87,7 @@ bool ListRows::push(End end, std::span<const std::string> values) {
       total == 0 ? sequence::first_position(end, store_.context().next_author())
                  : position_for(end == End::kHead ? 0 : total);
   if (!position) return false;
-  const ListEventScope scope(store_, end == End::kHead ? "lpush" : "rpush");
+  const EventScope scope(store_, end == End::kHead ? "lpush" : "rpush");
   for (const std::string& value : values) {
     CAPSTAN_ASSERT(position.has_value());
     store_.put(rows_.at(*position), value);
@@ -113,12 +100,12 @@ bool ListRows::push(End end, std::span<const std::string> values) {
 }
 
 void ListRows::put(std::string_view event, const std::string& position, std::string value) {
-  const ListEventScope scope(store_, event);
+  const EventScope scope(store_, event);
   store_.put(rows_.at(position), std::move(value));
 }
 
 void ListRows::erase(std::string_view event, std::span<const std::string> positions) {
-  const ListEventScope scope(store_, event);
+  const EventScope scope(store_, event);
   for (const std::string& position : positions) store_.erase(rows_.at(position));
 }
 

@@ -76,6 +76,13 @@ bool RequestBudget::check_row(std::size_t name_bytes, std::size_t value_bytes) {
          require(value_bytes <= limits_.input.request_bytes, Limit::kValue);
 }
 
+void RequestBudget::abort(Reason reason, const char* detail) {
+  if (exceeded()) return;
+  exceeded_ = Limit::kOther;
+  other_reason_ = reason;
+  other_detail_ = detail;
+}
+
 Refusal RequestBudget::refusal() const {
   CAPSTAN_ASSERT(exceeded());
   const auto over = [](const std::string& name, std::uint64_t bytes, const std::string& rest) {
@@ -96,6 +103,8 @@ Refusal RequestBudget::refusal() const {
     case Limit::kName:
       return over("stored key", kKeyBytesMax,
                   ". Not applied. An element, a TTL or a lease adds to the length of a key.");
+    case Limit::kOther:
+      return {other_reason_, other_detail_};
     case Limit::kValue:
     case Limit::kNone:
       break;

@@ -43,6 +43,10 @@ class RequestBudget {
   // Checks that a row of this size fits a peer message and a WAL record. Charges nothing.
   bool check_row(std::size_t name_bytes, std::size_t value_bytes);
 
+  // Exceeds the budget for another cause. `detail` must be a constant.
+  void abort(Reason reason, const char* detail);
+
+  const RequestLimits& limits() const { return limits_; }
   bool limited() const { return limited_; }
   bool exceeded() const { return exceeded_ != Limit::kNone; }
   std::uint64_t held() const { return held_; }
@@ -51,13 +55,15 @@ class RequestBudget {
   Refusal refusal() const;
 
  private:
-  enum class Limit : std::uint8_t { kNone, kRead, kReply, kWrite, kName, kValue };
+  enum class Limit : std::uint8_t { kNone, kRead, kReply, kWrite, kName, kValue, kOther };
 
   bool require(bool within, Limit limit);
 
   RequestLimits limits_;
   bool limited_ = false;
   Limit exceeded_ = Limit::kNone;
+  Reason other_reason_ = {};
+  const char* other_detail_ = nullptr;
   std::uint64_t read_ = 0;
   std::uint64_t held_ = 0;
   std::uint64_t written_ = 0;

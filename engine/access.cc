@@ -6,6 +6,7 @@
 
 #include "core/util/ascii.h"
 #include "datatypes/data_command.h"
+#include "datatypes/script_call.h"
 #include "engine/router.h"
 
 namespace capstan {
@@ -64,7 +65,7 @@ Denied AccessCheck::operator()(const DataRequest& r) const {
   if (command->first_key == 0) return auth_.must_be_root(who_);
   Permission::Kind needed = has_reading_option(*command, r.args) ? Permission::Kind::kReadWrite
                                                                  : command->access.first_key;
-  Denied no;
+  Denied no = is_script(*command) ? logged_in() : std::nullopt;  // it may name no key
   command->each_key(r.args, [&](const std::string& key) {
     if (!no && lets_read(needed)) no = auth_.must_read(who_, {key, ""});
     if (!no && lets_write(needed)) no = auth_.must_write(who_, {key, ""});

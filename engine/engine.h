@@ -27,6 +27,7 @@
 #include "core/util/time.h"
 #include "core/util/types.h"
 #include "engine/request_traits.h"
+#include "engine/script_environment.h"
 
 namespace capstan {
 
@@ -94,6 +95,9 @@ struct EngineConfig {
   // Decides what this node may write and send. Members activate a version at different times, so
   // the result of a replicated command must depend only on the command.
   std::function<ClusterVersion()> cluster_version = [] { return ClusterVersion::kNewest; };
+  // Only scripts need these.
+  ScriptInterpreter interpret_script = nullptr;
+  std::function<const KeyspaceRules&()> rules = {};
 };
 
 // What the disk gave back at start.

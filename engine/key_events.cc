@@ -46,6 +46,7 @@ Words words_of(DataType type) {
       return {"zadd", "zincr", "zrem"};
     case DataType::kList:
       return {"lset", "lset", "lrem"};
+    case DataType::kStream:
     case DataType::kGeneration:
     case DataType::kRegister:
     case DataType::kExpiry:
@@ -84,6 +85,13 @@ void KeyEvents::changed(const Table& table, ByteView row, bool was, How how) {
   }
   const Collection of = collection_of(row);
   if (!is_client_collection(collection_prefix(row))) return;  // the store's own
+  if (of.type == DataType::kStream) {
+    const std::uint64_t rows = tally_of(table, collection_prefix(row));
+    if (!list_event_.empty()) return say_once(of.key, list_event_);
+    if (rows == 1 && !was) say_once(of.key, "xadd");  // it is being copied
+    if (rows == 0) say_once(of.key, gone);
+    return;
+  }
   Words words = words_of(of.type);
   if (of.type == DataType::kList) {
     if (!list_event_.empty()) {

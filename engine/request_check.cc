@@ -335,6 +335,10 @@ std::pair<ClusterVersion, std::string_view> required_version(const RequestBody& 
   const auto* keyspace = std::get_if<KeyspaceRequest>(&body);
   if (keyspace != nullptr && is_write(body)) {
     if (keyspace->rule.prefix.empty()) return {ClusterVersion::k3, "--default"};
+    if (keyspace->rule.scripts) return {ClusterVersion::k3, "--scripts"};
+    if (keyspace->rule.types.test(static_cast<std::size_t>(KeyType::kStream))) {
+      return {ClusterVersion::k3, "stream"};
+    }
     if (!keyspace->rule.consistency.empty() ||
         keyspace->action == KeyspaceRequest::Action::kConfigure) {
       return {ClusterVersion::k3, "--consistency"};

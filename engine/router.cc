@@ -5,6 +5,7 @@
 #include <utility>
 
 #include "core/api/key_range.h"
+#include "datatypes/script_call.h"
 
 namespace capstan {
 namespace {
@@ -29,7 +30,7 @@ class TypeCheck {
   }
   void operator()(const DataRequest& data) {
     const DataCommand* command = command_of(data);
-    if (command == nullptr || !command->adds()) return;
+    if (command == nullptr || !command->adds() || is_script(*command)) return;
     if (command->writes && command->key_step > 1) {  // pairs of a key and its value
       return command->each_key(data.args,
                                [&](const std::string& key) { look(key, *command->writes); });

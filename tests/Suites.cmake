@@ -223,7 +223,7 @@ foreach(mode cp ap)
 endforeach()
 foreach(name matrix lost_files disk_space ap_replica auth budget connections http network
     permissions client figures workloads scripts replay bench lifecycle rollout orphans sentinel
-    stores)
+    stores streams)
   capstan_suite(operations/${name}_all LABELS integration long SECONDS 300
     REALTIME ${realtime_slots}
     COMMAND ${python} ${root}/tests/operations/${name}_test.py ${program} --all)
@@ -272,6 +272,10 @@ foreach(mode cp ap)
     COMMAND $<TARGET_FILE:sim> --mode=${mode} --with=levels --seed=1 --count=50 --jobs=1)
   capstan_suite(sim/${mode}_levels_2000 LABELS simulation long SECONDS 100 EXIT_CODE
     COMMAND $<TARGET_FILE:sim> --mode=${mode} --with=levels --seed=1 --count=2000 --jobs=${cores})
+  capstan_suite(sim/${mode}_scripts_20 LABELS simulation fast SECONDS 3 EXIT_CODE
+    COMMAND $<TARGET_FILE:sim> --mode=${mode} --with=scripts --seed=41 --count=20 --jobs=1)
+  capstan_suite(sim/${mode}_scripts_500 LABELS simulation long SECONDS 60 EXIT_CODE
+    COMMAND $<TARGET_FILE:sim> --mode=${mode} --with=scripts --seed=1 --count=500 --jobs=${cores})
 endforeach()
 capstan_suite(sim/ap_salvage_500 LABELS simulation long SECONDS 40 EXIT_CODE
   COMMAND $<TARGET_FILE:sim> --mode=ap --with=damage,salvage_crash --count=500 --jobs=${cores})

@@ -154,7 +154,7 @@ ExplainResult explain(const Replica& replica, const Table& table, const Names& n
   }
   const std::optional<Cell> current = replica.load(generation_name(key));
   const std::uint64_t generation = current && current->live() ? std::stoull(current->value) : 0;
-  for (const DataType type : kDataTypes) {
+  for (const DataType type : kTypesWithoutStreams) {
     const std::uint64_t size = tally_of(table, collection_name(key, type, generation));
     if (size > 0) out.parts.push_back({std::string(name_of(type)), std::to_string(size), "", 0});
   }

@@ -18,6 +18,7 @@
 #include "datatypes/data_expiry.h"
 #include "datatypes/element.h"
 #include "datatypes/request_budget.h"
+#include "datatypes/script_call.h"
 #include "engine/access.h"
 #include "engine/request_keys.h"
 
@@ -284,7 +285,10 @@ bool Engine::State::reads_staged_rows(const RequestBody& body) {
   check_key(SyncStage::kUsersKey);
   each_named_range(body, check);
   if (uses_lease(body)) check_key(SyncStage::kLeasesKey);
-  if (uses_keys_of_lease(body)) check(KeyBounds::between({}, {}));
+  const auto* txn = std::get_if<TxnRequest>(&body);
+  if (uses_keys_of_lease(body) || (txn != nullptr && has_script(*txn))) {
+    check(KeyBounds::between({}, {}));
+  }
   return !current;
 }
 

@@ -123,7 +123,10 @@ struct Engine::State {
   Members members{config, replica, table};  // who belongs to the cluster
   Membership membership;                    // which members are reachable
   Reclaimer reclaimer{replica, table};
-  Requests requests{replica, table, reclaimer, config.request_limits};
+  Requests requests{replica, table, reclaimer, config.request_limits,
+                    {config.interpret_script, config.rules, [this](const RequestBody& command) {
+                       return access.denied(running->caller, command, clock.now());
+                     }}};
   HeldRequests held;
   Shares shares{replica, table, members, membership};
   Quorums quorums{replica, members, membership};

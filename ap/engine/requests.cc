@@ -13,6 +13,7 @@
 #include "datatypes/data_expiry.h"
 #include "datatypes/element.h"
 #include "datatypes/key_removal.h"
+#include "datatypes/script_call.h"
 
 namespace capstan::ap {
 namespace {
@@ -360,7 +361,9 @@ TxnResult Requests::txn(const TxnRequest& request, Executed& done) {
     } else if (const auto* nested = std::get_if<TxnRequest>(&op.op)) {
       response.result = txn(*nested, done);
     } else if (const auto* data = std::get_if<DataRequest>(&op.op)) {
-      response.result = run_command(*command_of(*data), *data, done);
+      const DataCommand& command = *command_of(*data);
+      response.result =
+          is_script(command) ? run_script(*data, done) : run_command(command, *data, done);
     }
     response.revision = replica_.revision();
     out.responses.push_back(std::move(response));

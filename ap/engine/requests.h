@@ -11,6 +11,7 @@
 
 #include "ap/engine/executed.h"
 #include "ap/engine/reclaimer.h"
+#include "ap/engine/script_effects.h"
 #include "ap/replica/replica.h"
 #include "core/api/command_batch.h"
 #include "core/api/key_range.h"
@@ -18,13 +19,19 @@
 #include "core/api/request.h"
 #include "datatypes/data_removals.h"
 #include "datatypes/request_budget.h"
+#include "engine/script_environment.h"
 
 namespace capstan::ap {
 
 class Requests {
  public:
-  Requests(Replica& replica, const Table& table, Reclaimer& reclaimer, const RequestLimits& limits)
-      : replica_(replica), table_(table), reclaimer_(reclaimer), limits_(limits) {}
+  Requests(Replica& replica, const Table& table, Reclaimer& reclaimer, const RequestLimits& limits,
+           ScriptEnvironment scripts = {})
+      : replica_(replica),
+        table_(table),
+        reclaimer_(reclaimer),
+        limits_(limits),
+        scripts_(std::move(scripts)) {}
 
   // `backlog_bytes` of earlier writes are waiting for the disk.
   void begin_turn(std::size_t backlog_bytes);
@@ -75,6 +82,7 @@ class Requests {
   // `value` replaces that of the request.
   PutResult put(const PutRequest& request, std::string value, Executed& done);
   DataResult run_command(const DataCommand& command, const DataRequest& request, Executed& done);
+  DataResult run_script(const DataRequest& script, Executed& done);
   DeleteRangeResult erase(const DeleteRangeRequest& request, Executed& done);
   TxnResult txn(const TxnRequest& request, Executed& done);
 
@@ -82,6 +90,8 @@ class Requests {
   const Table& table_;
   Reclaimer& reclaimer_;
   const RequestLimits limits_;
+  const ScriptEnvironment scripts_;
+  ScriptEffects effects_;
   RequestBudget budget_;  // of the running request
   PutRequest plain_put_;  // try_put() reuses the memory of its key
   std::size_t backlog_bytes_ = 0;

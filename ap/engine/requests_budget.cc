@@ -1,16 +1,19 @@
 // Keeps AP requests within their budget. A write that might exceed it runs as a trial first. So
 // does a transaction of several commands, because AP mode may refuse one of them.
 #include <algorithm>
+#include <iterator>
 #include <optional>
 #include <string_view>
 #include <utility>
 
 #include "ap/engine/replica_data.h"
 #include "ap/engine/requests.h"
+#include "ap/wire/mutants.h"
 #include "datatypes/data_elements.h"
 #include "engine/request_check.h"
 #include "engine/request_cost.h"
 #include "engine/request_traits.h"
+#include "engine/script_host.h"
 
 namespace capstan::ap {
 namespace {
@@ -102,6 +105,7 @@ Executed Requests::execute(const RequestBody& body, Plan plan) {
   if (!plan.cheap && table_.work() - work_before_turn_ > kTableWorkPerIteration) {
     return refused_as_busy();
   }
+  const ScriptEffects::Scope scope{effects_};
   if (!is_write(body)) {
     budget_ = RequestBudget(limits_for_read(body, limits_));
     budget_.observe(table_);
@@ -132,6 +136,34 @@ Executed Requests::execute(const RequestBody& body, Plan plan) {
   end_write();
   for (const std::string& key : done.deleted) reclaimer_.deleted(key);
   return done;
+}
+
+// Only the real run of a write has no limits.
+DataResult Requests::run_script(const DataRequest& script, Executed& done) {
+  if (!budget_.limited()) {
+    ScriptEffects::Script tried = effects_.take();
+    if (mutants::script_effect_dropped && tried.writes.success.size() > 1) {
+      tried.writes.success.pop_back();
+    }
+    txn(tried.writes, done);
+    return std::move(tried.result);
+  }
+  TxnRequest writes;
+  const auto execute = [&](TxnRequest&& command, bool is_write) {
+    TxnResult result = txn(command, done);
+    if (const auto why = mode_refusal(result); why && why->reason == Reason::kNotInAp) {
+      budget_.abort(Reason::kNotInAp,
+                    "refused: the script uses a command that requires CP mode, such as a "
+                    "conditional write or a stream. Not applied.");
+    }
+    if (is_write) std::ranges::move(command.success, std::back_inserter(writes.success));
+    return result;
+  };
+  DataResult result =
+      ScriptHost::run(scripts_, {Mode::kAp, table_, budget_, replica_.wall(), execute}, script);
+  budget_.hold(result_bytes(result));
+  if (!budget_.exceeded()) effects_.add({std::move(writes), result});
+  return result;
 }
 
 bool Requests::drops_collection(const std::string& key, bool replaces) const {

@@ -124,7 +124,7 @@ std::vector<std::string> live_collections(const Table& table, const std::string&
   if (!is_element(key) && collections(table) == 0) return names;
   const std::optional<Cell> row = stored_cell(table, generation_name(key));
   const std::uint64_t generation = row && row->live() ? std::stoull(row->value) : 0;
-  for (const DataType type : kDataTypes) {
+  for (const DataType type : kTypesWithoutStreams) {
     std::string name = collection_name(key, type, generation);
     if (tally_of(table, name) > 0) names.push_back(std::move(name));
   }

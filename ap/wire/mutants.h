@@ -35,6 +35,7 @@ CAPSTAN_AP_MUTANT(salvage_without_ttl);  // salvaged writes lose their TTLs
 CAPSTAN_AP_MUTANT(salvage_pushed);       // a restored write is sent before it is durable
 CAPSTAN_AP_MUTANT(receipt_ignored);      // an old copy restores a salvaged increment again
 CAPSTAN_AP_MUTANT(duplicate_increment_kept);  // the original counts beside the restored increment
+CAPSTAN_AP_MUTANT(script_effect_dropped);  // the real run omits the last write of a script
 CAPSTAN_AP_MUTANT(contacts_kept);        // a joining member waits for contacts that were removed
 CAPSTAN_AP_MUTANT(any_still);            // "as before" is taken for whatever beat was heard last
 CAPSTAN_AP_MUTANT(yes_wins);        // who had not heard that a right was taken back gives it again

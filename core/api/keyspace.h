@@ -47,6 +47,10 @@ inline std::string_view to_text(SiblingRule rule) {
   return kSiblingWords[static_cast<std::size_t>(rule)];
 }
 
+// What a script may do while its keyspace is in AP mode.
+enum class ScriptRule : std::uint8_t { kRead, kWrite };
+inline constexpr std::array<std::string_view, 2> kScriptWords{"read", "write"};
+
 // What clients may make of a key, as the Redis protocol has them.
 enum class KeyType : std::uint8_t {
   kString,
@@ -58,9 +62,10 @@ enum class KeyType : std::uint8_t {
   kSketch,
   kRegister,  // those of datatypes/data_registers.h
   kList,      // requires cluster version 2
+  kStream,    // requires cluster version 3
 };
-inline constexpr std::array<std::string_view, 9> kKeyTypeWords{
-    "string", "number", "hash", "set", "zset", "json", "hyperloglog", "register", "list"};
+inline constexpr std::array<std::string_view, 10> kKeyTypeWords{
+    "string", "number", "hash", "set", "zset", "json", "hyperloglog", "register", "list", "stream"};
 inline std::string_view to_text(KeyType type) {
   return kKeyTypeWords[static_cast<std::size_t>(type)];
 }
@@ -165,6 +170,8 @@ struct KeyspaceRule {
   // The default levels of its requests. They need cluster version 3. A switch keeps them, unless it
   // sets others, which apply from its start.
   Consistency consistency = {};
+  // Needs cluster version 3, and stays in a switch. nullopt: kRead.
+  std::optional<ScriptRule> scripts = {};
   friend bool operator==(const KeyspaceRule&, const KeyspaceRule&) = default;
 
   // Who holds its keys: all CP rules share one log; each AP rule has a group of its own. What is to
@@ -209,7 +216,7 @@ class KeyspaceRules {
   bool is_initial() const { return only_own() && !default_has_switched(); }
   // Whether only cluster version 3 can store these rules.
   bool needs_version_3() const {
-    return default_has_switched() || own().is_changing() || own().siblings ||
+    return default_has_switched() || own().is_changing() || own().siblings || own().scripts ||
            std::ranges::any_of(rules_, [](const auto& rule) { return !rule.consistency.empty(); });
   }
 

@@ -235,7 +235,7 @@ struct KeyspaceRequest {
     kDropOrphans,
     kObstacles,     // what the node asked has that keeps it from the rule's mode
     kCertificates,  // its rule in each epoch that began with a change of mode
-    kConfigure,     // replaces the rule's default consistency levels
+    kConfigure,     // sets the rule's `scripts` if given, and otherwise its consistency levels
   };
   Action action = Action::kList;
   // Its prefix, mode and what it is created with; dropped, with all its keys: its prefix.

@@ -99,6 +99,8 @@ class Table {
 
   // The bytes of all reads so far, plus a fixed cost for each row, deleted rows included.
   std::uint64_t work() const { return work_; }
+  // Counts a computation that takes as long as reading so many bytes.
+  void add_work(std::uint64_t bytes) const { work_ += bytes; }
 
   // Grows with every change, so a reader can tell whether a row that it has decoded is current.
   std::uint64_t changes() const { return changes_; }

@@ -4,8 +4,10 @@
 #include <optional>
 #include <string>
 
+#include "core/api/key_range.h"
 #include "cp/engine/context.h"
 #include "cp/state/access.h"
+#include "datatypes/script_call.h"
 #include "engine/token.h"
 
 namespace capstan::cp {
@@ -31,6 +33,16 @@ class AccessControl {
   }
   std::optional<Refusal> denied(const Caller& caller, const RequestBody& body) {
     return denied(authenticate(caller), body);
+  }
+  // The log of an AP cluster has no users, so it cannot check the keys that a script computes.
+  // Only a caller that may use the whole keyspace is then allowed to go beyond the declared keys.
+  void confine_scripts(const Caller& caller, TxnRequest& txn) {
+    if (ctx_.config.users == nullptr || !users().enabled()) return;
+    restrict_scripts(txn, [&](ByteView key) {
+      const std::string& prefix = ctx_.machine.keyspaces().rules().of(key).prefix;
+      const KeyRange all{prefix.empty() ? std::string(1, '\0') : prefix, end_of_prefix(prefix)};
+      return denied(caller, DeleteRangeRequest{all, true}).has_value();
+    });
   }
 
  private:

@@ -9,6 +9,7 @@
 #include "datatypes/data_command.h"
 #include "datatypes/element.h"
 #include "datatypes/expiry.h"
+#include "datatypes/script_call.h"
 #include "engine/router.h"
 
 namespace capstan::cp {
@@ -39,6 +40,11 @@ class DueKeySearch {
     if (command == nullptr) return;
     if (command->first_key == 0) {
       found_.incomplete |= !scan_schedule(KeyBounds(listed_range(data)));
+      return;
+    }
+    // A script can read any key. One that writes follows the current time in the log.
+    if (is_script(*command) && !command->adds()) {
+      found_.incomplete |= !scan_schedule(KeyBounds(KeyRange{"", std::string(1, '\0')}));
       return;
     }
     command->each_key(data.args, [this](const std::string& key) { look_up(key); });

@@ -80,7 +80,7 @@ Engine::State::State(EngineConfig c, Base& base, Disk& disk, Sender& sender,
                      const Recovered& recovered, Mode own)
     : config(std::move(c)),
       table(base, config.base_failed),
-      machine(table, own),
+      machine(table, own, config.interpret_script),
       rng(config.seed ^ config.self.value),
       ctx{config, base, disk, sender, table, machine, raft, rng},
       raft(raft_options(ctx), recover(recovered), rng.split()) {
@@ -278,9 +278,9 @@ void Engine::State::end_turn() {
         ctx.applied.index > known_at_start) {
       log.record_commit();
     }
-    watches.publish();
-    executor.run(reads);
   }
+  watches.publish();
+  if (!ctx.task.suspended()) executor.run(reads);
   maybe_checkpoint();
   snapshot_sender.advance();
   catch_up.advance();

@@ -141,6 +141,7 @@ std::optional<Refusal> Engine::State::dispatch(Request& request, Answer& answer)
         if (!damage) leases.adapt_expiry(txn, answer);
         if (!is_write(request.body)) return read(is_serializable(txn));
         options.has_budget = true;
+        access.confine_scripts(request.caller, txn);
         options.always_decodes = always_decodes(txn);
         return write();
       },

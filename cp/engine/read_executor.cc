@@ -122,8 +122,10 @@ std::optional<Refusal> ReadExecutor::query(const Read& read, Reply& out) {
   const Overloaded handlers{
       [&](const RangeRequest&) { no = ranges_.read(read.body, read.more_ready, out); },
       [&](const TxnRequest& txn) {
-        no = machine.read(txn, out.body.emplace<TxnResult>(),
-                          limits_for_read(read.body, ctx_.config.request_limits));
+        no = machine.read(
+            txn, out.body.emplace<TxnResult>(),
+            limits_for_read(read.body, ctx_.config.request_limits),
+            [&](const RequestBody& body) { return access_.denied(read.caller, body); });
       },
       [&](const LeaseTimeToLiveRequest& lease) { out.body = leases_.time_to_live(lease, budget); },
       [&](const LeasesRequest&) {

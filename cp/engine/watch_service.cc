@@ -39,6 +39,7 @@ void WatchService::publish() {
     listeners_.recheck();
   }
   watches_.advance();
+  if (ctx_.task.suspended()) return;  // the events of that command may be rolled back
   KeyEvents& events = ctx_.machine.key_events();
   listeners_.tell(events.take());
   events.want(listeners_.any());

@@ -73,6 +73,8 @@ enum class Mutant {
   kRefusedReadSpins = 89,         // a follower repeats a refused read index request at once
   kIncarnationReused = 90,        // a member recovers in an incarnation that it has forgotten
   kWitnessRequeues = 91,          // a witness takes entries without commands for empty ones
+  kScriptTimeDiffers = 92,        // a script sees another time on the member that answers
+  kStreamLeavesCp = 93,           // a keyspace with a stream switches to AP mode
 };
 
 struct Mutants {

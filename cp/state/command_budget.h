@@ -9,6 +9,7 @@
 #pragma once
 
 #include <optional>
+#include <utility>
 
 #include "datatypes/request_budget.h"
 
@@ -27,6 +28,8 @@ class CommandBudget {
   // For the operations that only read, and for all results.
   RequestBudget& reply() { return required_.limited() ? required_ : optional_; }
 
+  // Returns the earlier value. A script needs the results of its commands on every member.
+  bool set_answers(bool answers) { return std::exchange(answers_, answers); }
   bool runs_reads() { return (answers_ || required_.limited()) && !reply().exceeded(); }
   bool keeps_results() { return answers_ && !reply().exceeded(); }
 

@@ -21,7 +21,7 @@ constexpr auto kAsAccount = [](auto io, auto& account) {
 };
 
 bool has_limits(const KeyspaceRule& rule) {
-  return rule.types.any() || rule.durability || rule.siblings;
+  return rule.types.any() || rule.durability || rule.siblings || rule.scripts;
 }
 
 // 0 without a value, otherwise the enumerator plus 1.
@@ -33,19 +33,25 @@ void assign_optional(auto io, auto& field, int stored, Enum last) {
   if (stored > 0) io.assign(field, static_cast<Enum>(stored - 1));
 }
 
-// The byte of the types is full, so the list type is the high bit of the durability byte.
+// The byte of the types is full, so lists and streams are the high bits of the durability byte.
+// The script rule is the high half of the sibling byte.
 void limit_fields(auto io, Like<KeyspaceRule> auto& rule) {
-  constexpr int kAllowsLists = 0x80;
+  constexpr int kAllowsLists = 0x80, kAllowsStreams = 0x40;
   constexpr auto kList = static_cast<std::size_t>(KeyType::kList);
+  constexpr auto kStream = static_cast<std::size_t>(KeyType::kStream);
   std::uint64_t types = rule.types.to_ulong();
-  int durability = optional_number(rule.durability) | (rule.types.test(kList) ? kAllowsLists : 0);
-  int siblings = optional_number(rule.siblings);
+  int durability = optional_number(rule.durability) | (rule.types.test(kList) ? kAllowsLists : 0) |
+                   (rule.types.test(kStream) ? kAllowsStreams : 0);
+  int siblings = optional_number(rule.siblings) | optional_number(rule.scripts) << 4;
   io.u8(types);
   io.u8(durability);
   io.u8(siblings);
-  io.assign(rule.types, KeyTypes(types).set(kList, (durability & kAllowsLists) != 0));
-  assign_optional(io, rule.durability, durability & ~kAllowsLists, Durability::kNone);
-  assign_optional(io, rule.siblings, siblings, SiblingRule::kKeep);
+  io.assign(rule.types, KeyTypes(types)
+                            .set(kList, (durability & kAllowsLists) != 0)
+                            .set(kStream, (durability & kAllowsStreams) != 0));
+  assign_optional(io, rule.durability, durability % kAllowsStreams, Durability::kNone);
+  assign_optional(io, rule.siblings, siblings & 0xf, SiblingRule::kKeep);
+  assign_optional(io, rule.scripts, siblings >> 4, ScriptRule::kWrite);
 }
 
 }  // namespace

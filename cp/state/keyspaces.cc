@@ -212,6 +212,21 @@ std::vector<std::string> Keyspaces::leased(const KeyspaceRule& rule, std::size_t
   return found;
 }
 
+std::vector<std::string> Keyspaces::streams(const KeyspaceRule& rule, std::size_t most) const {
+  std::vector<std::string> found;
+  if (tally_of(table_, kStreamIndex) == 0 || Mutants::on(Mutant::kStreamLeavesCp)) return found;
+  const std::string prefix = std::string(kStreamIndex) + collections_from(rule.prefix);
+  table_.scan(Space::kTally, prefix, end_of_prefix(prefix), [&](ByteView name, ByteView) {
+    const std::string collection(name.substr(kStreamIndex.size()));
+    // A deleted collection has an expiry row until its rows are reclaimed.
+    if (is_of(rule, collection) && !row(expiry_name(collection))) {
+      found.push_back(key_of_row(collection));
+    }
+    return found.size() < most;
+  });
+  return found;
+}
+
 std::optional<TxnRequest> Keyspaces::end_of_keys(Micros time) const {
   const auto ours = [this](ByteView key) { return rules_.of(key_of_row(key)).mode == Mode::kCp; };
   std::vector<std::string> keys = mvcc_.moments().due(time / kMillisecond, ours);
@@ -323,6 +338,12 @@ std::optional<Refusal> Keyspaces::refusal(const KeyspaceRequest& change) const {
     return no;
   }
   if (change.rule.mode == Mode::kCp) return std::nullopt;
+  if (const auto found = with(change.rule).streams(change.rule, 1); !found.empty()) {
+    return Refusal{Reason::kNotSupported,
+                   "refused: \"" + found.front() +
+                       "\" is a stream, and streams require CP mode. Nothing changed. Delete the "
+                       "streams, or give them a CP keyspace of their own."};
+  }
   const std::vector<std::string> leased = with(change.rule).leased(change.rule, 1);
   if (leased.empty()) return std::nullopt;
   return Refusal{Reason::kNotSupported,
@@ -369,6 +390,7 @@ KeyspaceRule Keyspaces::begun(const KeyspaceRequest& change) {
   }
   rule.clock_ahead = clock_ahead(change.wall);
   if (!change.rule.consistency.empty()) rule.consistency = change.rule.consistency;
+  if (change.rule.scripts) rule.scripts = change.rule.scripts;
   if (change.rule.siblings && rule.ap_epoch()) rule.siblings = change.rule.siblings;
   if (into_ap) {
     rule.merge = change.rule.merge;
@@ -395,7 +417,11 @@ std::optional<Refusal> Keyspaces::apply(const KeyspaceRequest& change) {
   if (change.action == Action::kConfigure) {
     last_ = next(last_);  // a last epoch of 1 means that the log holds no rules
     KeyspaceRule rule = *rules_.find(change.rule.prefix);
-    rule.consistency = change.rule.consistency;
+    if (change.rule.scripts) {
+      rule.scripts = change.rule.scripts;
+    } else {
+      rule.consistency = change.rule.consistency;
+    }
     rules_.set(std::move(rule));
   } else if (change.action > Action::kOrphans) {
     const KeyspaceRule rule = *rules_.find(change.rule.prefix);
@@ -542,7 +568,8 @@ KeyspaceRule Keyspaces::arrived(const KeyspaceRule& rule, std::uint64_t rows) {
                     .without = rule.without,
                     .within = rule.within,
                     .clock_ahead = rule.clock_ahead,
-                    .consistency = rule.consistency};
+                    .consistency = rule.consistency,
+                    .scripts = rule.scripts};
   back.proof = {rule.epoch, mvcc_.revision(), rows, rule.copies};
   if (!rule.passes_through()) return back;
   back.merge = rule.merge;
@@ -562,7 +589,7 @@ void Keyspaces::give_up(const KeyspaceRule& rule) {
 
 // In AP mode from here on. Unless keys have come meanwhile that cannot go there: then it stays.
 KeyspaceRule Keyspaces::left(const KeyspaceRule& rule) {
-  if (!leased(rule, 1).empty()) return without_change(rule);
+  if (!leased(rule, 1).empty() || !streams(rule, 1).empty()) return without_change(rule);
   keep_certificate(without_change(rule));
   KeyspaceRule away{.prefix = rule.prefix,
                     .mode = Mode::kAp,
@@ -573,7 +600,8 @@ KeyspaceRule Keyspaces::left(const KeyspaceRule& rule) {
                     .epoch = rule.leaving,
                     .founders = rule.founders,
                     .clock_ahead = rule.clock_ahead,
-                    .consistency = rule.consistency};
+                    .consistency = rule.consistency,
+                    .scripts = rule.scripts};
   away.proof.from = rule.epoch;
   away.proof.revision = mvcc_.revision();
   look_what_stays(away);

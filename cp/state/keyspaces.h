@@ -77,6 +77,8 @@ class Keyspaces {
   // Keys of it that hang on a lease. All leases belong to the default keyspace, so for that one
   // this includes the keys of other keyspaces.
   std::vector<std::string> leased(const KeyspaceRule& rule, std::size_t most) const;
+  // Its streams, which keep it in CP mode too.
+  std::vector<std::string> streams(const KeyspaceRule& rule, std::size_t most) const;
   // These, as they would be with this rule.
   Keyspaces with(const KeyspaceRule& rule) const {
     KeyspaceRules then = rules_;

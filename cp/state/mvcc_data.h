@@ -42,6 +42,7 @@ class MvccData final : public EngineStore {
 
   bool decides() const override { return true; }
   bool legacy_rules() const override { return legacy_; }
+  bool has_streams() const override { return tally_of(table(), kStreamIndex) > 0; }
   bool chunks_by_size() const override { return false; }
   std::string unique_name() const override;
   // The log is the only writer, and the counter is the revision that the command creates.

@@ -211,13 +211,20 @@ Applied StateMachine::apply(ByteView bytes, Term term, const Answerer* answerer)
   return out;
 }
 
+ScriptEnvironment StateMachine::script_environment(ScriptAccess denied) const {
+  const auto rules = [this]() -> const KeyspaceRules& { return keyspaces_.rules(); };
+  return {interpret_, rules, std::move(denied)};
+}
+
 void StateMachine::run_undoable(const Command& command, CommandBudget& budget, Applied& out) {
   const auto* txn = std::get_if<TxnRequest>(&command.body);
   mvcc_.begin_undoable(txn != nullptr && txn->in_order);
   if (txn == nullptr) {
     out.body = erase_keys(mvcc_, leases_, std::get<DeleteRangeRequest>(command.body), budget);
   } else {
-    TxnRun run(mvcc_, leases_, *txn, budget);
+    const ScriptEnvironment scripts = script_environment(
+        [&](const RequestBody& body) { return access_refusal(auth_, mvcc_, command.who, body); });
+    TxnRun run(mvcc_, leases_, *txn, budget, TxnRun::Source::kLog, &scripts);
     if (!command.request_id.empty()) run.report_all_errors();
     if (!(out.refusal = run.check())) out.body = run.run();
   }
@@ -333,11 +340,12 @@ std::optional<Refusal> StateMachine::read(const RangeRequest& request, RangeResu
 }
 
 std::optional<Refusal> StateMachine::read(const TxnRequest& request, TxnResult& out,
-                                          const RequestLimits& limits) {
+                                          const RequestLimits& limits, ScriptAccess denied) {
   CAPSTAN_ASSERT(!is_write(request));
   CommandBudget budget(limits, true);
   budget.effects().observe(table_);
-  TxnRun run(mvcc_, leases_, request, budget, TxnRun::Source::kRead);
+  const ScriptEnvironment scripts = script_environment(std::move(denied));
+  TxnRun run(mvcc_, leases_, request, budget, TxnRun::Source::kRead, &scripts);
   if (auto refusal = run.check()) return refusal;
   out = run.run();
   if (budget.effects().exceeded()) return budget.effects().refusal();

@@ -20,6 +20,7 @@
 #include "cp/state/lease.h"
 #include "cp/state/mvcc.h"
 #include "cp/state/outcomes.h"
+#include "engine/script_environment.h"
 
 namespace capstan::cp {
 
@@ -44,14 +45,15 @@ struct Answerer {
 
 class StateMachine {
  public:
-  explicit StateMachine(Table& table, Mode own = Mode::kCp)
+  explicit StateMachine(Table& table, Mode own = Mode::kCp, ScriptInterpreter interpret = nullptr)
       : table_(table),
         mvcc_(table),
         leases_(table),
         alarms_(table),
         auth_(table),
         keyspaces_(table, mvcc_, leases_, own),
-        outcomes_(table) {
+        outcomes_(table),
+        interpret_(interpret) {
     load();
   }
 
@@ -98,7 +100,7 @@ class StateMachine {
   std::optional<Refusal> read(const RangeRequest& request, RangeResult& out,
                               const RequestLimits& limits = {});
   std::optional<Refusal> read(const TxnRequest& request, TxnResult& out,
-                              const RequestLimits& limits = {});
+                              const RequestLimits& limits = {}, ScriptAccess denied = {});
 
   // What is compacted is removed by whoever drives this, a slice at a time (Mvcc::sweep_slice).
   void begin_sweep(Revision target) { mvcc_.begin_sweep(target); }
@@ -132,6 +134,7 @@ class StateMachine {
   // Runs a transaction or a delete. The caller commits or rolls back.
   void run_undoable(const Command& command, CommandBudget& budget, Applied& out);
   OutcomeResult decide(const Command& command, const OutcomeRequest& request);
+  ScriptEnvironment script_environment(ScriptAccess denied) const;
   void end_lease(std::int64_t id);
   std::optional<Applied> recall(const Command& command) const;
   void remember(const Command& command, const Applied& applied);
@@ -144,6 +147,7 @@ class StateMachine {
   StoredAuth auth_;
   Keyspaces keyspaces_;
   Outcomes outcomes_;
+  ScriptInterpreter interpret_;
   std::vector<MemberId> removed_;     // of the configuration applied last
   std::uint64_t requests_first_ = 0;  // numbers [first, next) are in the window
   std::uint64_t requests_next_ = 0;

@@ -5,6 +5,7 @@
 #include <string>
 #include <utility>
 
+#include "cp/raft/mutants.h"
 #include "cp/state/mvcc_data.h"
 #include "datatypes/data_budget.h"
 #include "datatypes/data_command.h"
@@ -12,6 +13,7 @@
 #include "datatypes/element.h"
 #include "datatypes/key_removal.h"
 #include "engine/request_cost.h"
+#include "engine/script_host.h"
 
 namespace capstan::cp {
 namespace {
@@ -235,8 +237,8 @@ void erase_row(Mvcc& mvcc, const Leases& leases, const std::string& name) {
 }
 
 TxnRun::TxnRun(Mvcc& mvcc, const Leases& leases, const TxnRequest& txn, CommandBudget& budget,
-               Source source)
-    : mvcc_(mvcc), leases_(leases), txn_(txn), budget_(budget), source_(source) {
+               Source source, const ScriptEnvironment* scripts)
+    : mvcc_(mvcc), leases_(leases), txn_(txn), budget_(budget), source_(source), scripts_(scripts) {
   decide(txn);
 }
 
@@ -287,8 +289,9 @@ TxnResult TxnRun::run(const TxnRequest& txn, std::size_t& step) {
     ResponseOp response;
     mvcc_.events().next_command();
     if (const auto* nested = std::get_if<TxnRequest>(&op.op)) {
-      response.result = txn.in_order ? TxnRun(mvcc_, leases_, *nested, budget_, source_).run()
-                                     : run(*nested, step);
+      response.result = txn.in_order
+                            ? TxnRun(mvcc_, leases_, *nested, budget_, source_, scripts_).run()
+                            : run(*nested, step);
     } else if (const auto* range = std::get_if<RangeRequest>(&op.op)) {
       if (budget_.runs_reads()) {
         response.result =
@@ -319,10 +322,26 @@ PutResult TxnRun::run(const PutRequest& request) {
   return result;
 }
 
+DataResult TxnRun::run_script(const DataRequest& script, Micros unix_time) {
+  CAPSTAN_ASSERT(scripts_ != nullptr);
+  const auto execute = [this](TxnRequest&& command, bool) {
+    return TxnRun(mvcc_, leases_, command, budget_, source_).run();
+  };
+  const bool answers = budget_.set_answers(true);
+  if (Mutants::on(Mutant::kScriptTimeDiffers) && answers) unix_time += kMillisecond;
+  DataResult result = ScriptHost::run(
+      *scripts_, {Mode::kCp, mvcc_.table(), budget_.effects(), unix_time, execute}, script);
+  budget_.set_answers(answers);
+  return result;
+}
+
 DataResult TxnRun::run(const DataRequest& request) {
   MvccData store(mvcc_, leases_, budget_.effects().limited());
   DataResult result;
-  if (budget_.effects().limited() || command_of(request)->kind != DataCommand::Kind::kReads) {
+  const DataCommand& command = *command_of(request);
+  if (is_script(command)) {
+    result = run_script(request, (store.now() + store.unix_offset().value_or(0)) * kMillisecond);
+  } else if (budget_.effects().limited() || command.kind != DataCommand::Kind::kReads) {
     result = run_data(budget_.effects(), store, request);
   } else if (reports_all_errors_) {
     // Every member must see the same error, so the limits cannot be those of this node.

@@ -13,6 +13,7 @@
 #include "cp/state/command_budget.h"
 #include "cp/state/lease.h"
 #include "cp/state/mvcc.h"
+#include "engine/script_environment.h"
 
 namespace capstan::cp {
 
@@ -27,7 +28,7 @@ class TxnRun {
 
   // Stops early if budget.effects() is exceeded. The caller must then roll back.
   TxnRun(Mvcc& mvcc, const Leases& leases, const TxnRequest& txn, CommandBudget& budget,
-         Source source = Source::kLog);
+         Source source = Source::kLog, const ScriptEnvironment* scripts = nullptr);
 
   // What on the chosen path cannot be done; then nothing may be run.
   std::optional<Refusal> check() const;
@@ -44,12 +45,14 @@ class TxnRun {
   TxnResult run(const TxnRequest& txn, std::size_t& step);
   PutResult run(const PutRequest& request);
   DataResult run(const DataRequest& request);
+  DataResult run_script(const DataRequest& script, Micros unix_time);
 
   Mvcc& mvcc_;
   const Leases& leases_;
   const TxnRequest& txn_;
   CommandBudget& budget_;
   const Source source_;
+  const ScriptEnvironment* scripts_;
   bool reports_all_errors_ = false;
   RequestBudget error_search_{RequestLimits()};
   std::vector<bool> path_;  // success or failure, of each transaction met, outer first

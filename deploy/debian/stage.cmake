@@ -18,10 +18,12 @@ capstan_stage(../capstan.service "${root}/usr/lib/systemd/system/capstan.service
 capstan_stage(../server.toml "${root}/etc/capstan/server.toml" COPYONLY)
 capstan_stage(../../CHANGELOG.md "${doc}/NEWS" COPYONLY)
 capstan_stage(copyright "${doc}/copyright" COPYONLY)
-# The program embeds dygraphs, whose licence must accompany every copy.
-file(READ /usr/share/doc/libjs-dygraphs/copyright dygraphs_notice)
-file(APPEND "${doc}/copyright"
-  "\nThe dashboard embeds dygraphs. The notice of libjs-dygraphs follows.\n\n${dygraphs_notice}")
+# The licence of embedded code must accompany every copy.
+foreach(package libjs-dygraphs liblua5.1-0-dev lua-bitop-dev lua-cjson-dev)
+  file(READ /usr/share/doc/${package}/copyright notice)
+  file(APPEND "${doc}/copyright"
+    "\nThe program embeds code of ${package}, whose notice follows.\n\n${notice}")
+endforeach()
 capstan_stage(changelog.in "${doc}/changelog" @ONLY)
 
 # Debian's zsh searches site-functions only under /usr/local.

@@ -6,6 +6,7 @@
 #include <utility>
 
 #include "core/util/limits.h"
+#include "net/script/interpreter.h"
 #include "sim/memory_store.h"
 #include "sim/network.h"
 #include "sim/node.h"
@@ -139,6 +140,7 @@ void VirtualCluster::Node::start() {
     config.order.push_back({i + 1});
   }
   Recovered recovered = store.start(config.engine);
+  config.engine.interpret_script = net::script::interpret;
   host(std::make_unique<node::Machine>(config, *store.base, *store.disk, *this,
                                        std::move(recovered)));
   begin_turns();

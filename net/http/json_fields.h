@@ -443,7 +443,13 @@ void fields(Io& io, Is<KeyspaceRequest> auto& r) {
   if (io.reads_or(r.action != kList)) io.field("prefix", rule.prefix, kBytes);
   if (r.action == kCreate || r.action == kSwitch || r.action == kConfigure ||
       r.action == kObstacles) {
-    levels(io, rule.consistency, r.action == kConfigure);
+    io.optional("scripts", rule.scripts, kScriptWords);
+    if constexpr (Io::kReads) {
+      if (r.action == kConfigure && rule.scripts && io.find("consistency") != nullptr) {
+        io.fail("set either scripts or consistency in one request");
+      }
+    }
+    levels(io, rule.consistency, r.action == kConfigure && !rule.scripts);
   }
   keyspace_settings(io, r);
   // A forgotten prefix must not change the default keyspace.
@@ -467,6 +473,7 @@ void fields(Io& outer, Is<KeyspacesResult> auto& r) {
     io.optional("durability", rule.durability, kDurabilityWords);
     io.optional("siblings", rule.siblings, kSiblingWords);
     levels(io, rule.consistency);
+    io.optional("scripts", rule.scripts, kScriptWords);
     if constexpr (Io::kReads) r.writes.emplace_back();
     const auto index = static_cast<std::size_t>(&rule - r.rules.data());
     if (index < r.writes.size()) io.field("writes", r.writes[index]);

@@ -8,12 +8,7 @@
 namespace capstan::net {
 namespace {
 
-constexpr std::string_view kStreams =
-    "ERR refused: streams are not supported. Use ZADD key time element to store events in order, "
-    "or an etcd watch to receive past and future key changes";
-constexpr std::string_view kScripts =
-    "ERR refused: scripts are not supported. Use MULTI and EXEC to run commands atomically. In CP "
-    "mode, add WATCH to make them conditional";
+constexpr std::string_view kFunctions = "ERR refused: functions are not supported. Use EVAL";
 constexpr std::string_view kUsers =
     "ERR refused: ACL is not supported. All protocols share the etcd users and roles. Manage them "
     "with capstan user, capstan role or etcdctl";
@@ -25,18 +20,12 @@ struct Absent {
   std::string_view name, why;
 };
 constexpr auto kAbsent = std::to_array<Absent>({
-    {"acl", kUsers},           {"eval", kScripts},        {"eval_ro", kScripts},
-    {"evalsha", kScripts},     {"evalsha_ro", kScripts},  {"fcall", kScripts},
-    {"fcall_ro", kScripts},    {"function", kScripts},    {"json.arrappend", kJson},
-    {"json.arrindex", kJson},  {"json.arrinsert", kJson}, {"json.arrlen", kJson},
-    {"json.arrpop", kJson},    {"json.arrtrim", kJson},   {"json.mset", kJson},
-    {"json.nummultby", kJson}, {"json.resp", kJson},      {"json.strappend", kJson},
-    {"json.strlen", kJson},    {"json.toggle", kJson},    {"script", kScripts},
-    {"xack", kStreams},        {"xadd", kStreams},        {"xautoclaim", kStreams},
-    {"xclaim", kStreams},      {"xdel", kStreams},        {"xgroup", kStreams},
-    {"xinfo", kStreams},       {"xlen", kStreams},        {"xpending", kStreams},
-    {"xrange", kStreams},      {"xread", kStreams},       {"xreadgroup", kStreams},
-    {"xrevrange", kStreams},   {"xtrim", kStreams},
+    {"acl", kUsers},           {"fcall", kFunctions},     {"fcall_ro", kFunctions},
+    {"function", kFunctions},  {"json.arrappend", kJson}, {"json.arrindex", kJson},
+    {"json.arrinsert", kJson}, {"json.arrlen", kJson},    {"json.arrpop", kJson},
+    {"json.arrtrim", kJson},   {"json.mset", kJson},      {"json.nummultby", kJson},
+    {"json.resp", kJson},      {"json.strappend", kJson}, {"json.strlen", kJson},
+    {"json.toggle", kJson},
 });
 
 }  // namespace

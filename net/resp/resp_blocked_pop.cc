@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <array>
 #include <map>
+#include <sstream>
 #include <string_view>
 #include <utility>
 #include <variant>
@@ -14,6 +15,7 @@ namespace capstan::net {
 // The clients of one node that wait for one key to hold a list, or to hold a sorted set.
 struct WaitQueue {
   std::string key;
+  std::uint64_t kind = 0;  // 0: list; 1: sorted set; higher: the number of one stream reader
   std::list<BlockedPop*> waiters;       // in order of arrival; never empty
   std::unique_ptr<WatchStream> stream;  // null: it has ended
   Micros reopen_at = 0;
@@ -31,7 +33,7 @@ struct WaitQueue {
   }
 };
 
-class WaitQueues : public std::map<std::pair<std::string, bool>, WaitQueue> {
+class WaitQueues : public std::map<std::pair<std::string, std::uint64_t>, WaitQueue> {
  public:
   // The queues of `key`, and those whose elements a BLMOVE will push to it.
   std::vector<WaitQueue*> affecting(ByteView key) {
@@ -48,6 +50,7 @@ class WaitQueues : public std::map<std::pair<std::string, bool>, WaitQueue> {
   }
 
   std::map<std::string, std::map<WaitQueue*, int>, std::less<>> sources;  // by destination
+  std::uint64_t last_reader = 1;
 };
 
 bool has_waiters(const DoorContext& context, ByteView key) {
@@ -83,6 +86,8 @@ void read_key_events(WaitQueue& queue) {
     if (!message) return;
     if (message->end || message->canceled) queue.stream.reset();
     if (std::ranges::any_of(message->events, may_add_elements)) queue.changed = true;
+    // The deletion of a stream ends the wait of its consumers.
+    if (queue.kind > 1 && !message->events.empty()) queue.changed = true;
   }
 }
 
@@ -107,15 +112,17 @@ BlockedPop::BlockedPop(DoorContext& context, PopCommand command, Caller caller,
       queues_(context.wait_queues.lock()) {
   if (command_.timeout > 0) deadline_ = context.now + command_.timeout;
   if (!queues_) context.wait_queues = queues_ = std::make_shared<WaitQueues>();
+  const std::uint64_t kind = reads_streams() ? ++queues_->last_reader : command_.sorted_set;
   bool behind_waiters = false;
   for (const std::string& key : command_.keys) {
-    WaitQueue& queue = (*queues_)[{key, command_.sorted_set}];
+    WaitQueue& queue = (*queues_)[{key, kind}];
     if (!queue.waiters.empty() && queue.waiters.back() == this) continue;
     behind_waiters |= std::ranges::any_of(
         queue.waiters, [](const BlockedPop* other) { return other->phase_ == Phase::kWaiting; });
     memberships_.push_back({&queue, queue.waiters.insert(queue.waiters.end(), this)});
     if (queue.waiters.size() > 1) continue;
     queue.key = key;
+    queue.kind = kind;
     watch(queue);
   }
   if (const std::string* destination = command_.destination()) {
@@ -141,7 +148,7 @@ BlockedPop::~BlockedPop() {
   for (const auto& [queue, place] : memberships_) {
     queue->waiters.erase(place);
     queue->wake_yielding();
-    std::pair id{queue->key, command_.sorted_set};
+    std::pair id{queue->key, queue->kind};
     if (queue->waiters.empty()) {
       queue->stream.reset();
       queues_->erase(id);
@@ -201,7 +208,7 @@ std::optional<TxnRequest> BlockedPop::next_request() {
   for (const Membership& membership : memberships_) serve(*membership.queue);
   if (phase_ == Phase::kWaiting && turn_ == nullptr) return std::nullopt;
   in_flight_ = true;
-  if (phase_ == Phase::kFirstPop) return command_.request();
+  if (phase_ == Phase::kFirstPop || reads_streams()) return command_.request();
   TxnRequest txn;
   txn.in_order = true;
   if (turn_ != nullptr) {
@@ -218,6 +225,7 @@ std::optional<TxnRequest> BlockedPop::next_request() {
 std::optional<DataResult> BlockedPop::on_result(TxnResult result) {
   in_flight_ = false;
   const Phase phase = std::exchange(phase_, Phase::kWaiting);
+  if (reads_streams()) return on_stream_result(std::move(data_result_at(result, 0)));
   if (phase == Phase::kCounting) return on_sizes(result);
   if (phase == Phase::kWaiting) return on_turn_result(result);
   DataResult& popped = data_result_at(result, 0);
@@ -225,11 +233,29 @@ std::optional<DataResult> BlockedPop::on_result(TxnResult result) {
   return std::move(popped);
 }
 
+WaitQueue& BlockedPop::end_turn() {
+  WaitQueue& queue = *std::exchange(turn_, nullptr);
+  --queue.turns;
+  queue.error.clear();
+  return queue;
+}
+
+// Without entries, XREAD returns the positions from which it must continue.
+std::optional<DataResult> BlockedPop::on_stream_result(DataResult result) {
+  if (turn_ != nullptr) end_turn();
+  if (const auto* positions = std::get_if<std::string>(&result.value)) {
+    std::istringstream in(*positions);
+    for (std::string& id : command_.after_keys) in >> id;
+    return std::nullopt;
+  }
+  if (std::holds_alternative<std::monostate>(result.value)) return std::nullopt;
+  return result;
+}
+
 bool BlockedPop::retry_later(std::string error) {
   if (turn_ == nullptr || phase_ != Phase::kWaiting) return false;
   in_flight_ = false;
-  WaitQueue& queue = *std::exchange(turn_, nullptr);
-  --queue.turns;
+  WaitQueue& queue = end_turn();
   queue.changed = true;
   queue.retry_at = context_.now + kRetryInterval;
   queue.error = std::move(error);
@@ -262,9 +288,7 @@ std::optional<DataResult> BlockedPop::on_sizes(TxnResult& result) {
 
 // As in Redis, a waiter stays blocked if its key now has another type.
 std::optional<DataResult> BlockedPop::on_turn_result(TxnResult& result) {
-  WaitQueue& queue = *std::exchange(turn_, nullptr);
-  --queue.turns;
-  queue.error.clear();
+  WaitQueue& queue = end_turn();
   const std::size_t size = size_in(data_result_at(result, 0));
   DataResult& popped = data_result_at(result, 1);
   const bool took = size > 0 && !std::holds_alternative<DataError>(popped.value);

@@ -14,11 +14,13 @@
 #include "datatypes/data_expiry.h"
 #include "datatypes/name_index.h"
 #include "datatypes/request_budget.h"
+#include "datatypes/script_call.h"
 #include "engine/command_check.h"
 #include "net/resp/resp_data.h"
 #include "net/resp/resp_pops.h"
 #include "net/resp/resp_session.h"
 #include "net/resp/resp_sets.h"
+#include "net/resp/resp_streams.h"
 #include "net/service/json_text.h"
 
 namespace capstan::net {
@@ -340,12 +342,13 @@ constexpr std::array kOwnCommands = std::to_array<RespCommand>({
 std::vector<RespCommand> all_commands() {
   std::vector<RespCommand> all(kOwnCommands.begin(), kOwnCommands.end());
   all.insert(all.end(), pop_commands().begin(), pop_commands().end());
+  std::ranges::copy(stream_commands(), std::back_inserter(all));
   std::ranges::copy(RespSession::connection_commands(), std::back_inserter(all));
   for (const DataCommand& data : data_commands()) {
     // The store's own, and those that clients put otherwise.
     constexpr std::string_view kWithin[] = {"del.some", "end",          "flush",
                                             "list",     "memory.usage", "part"};
-    if (std::ranges::find(kWithin, data.name) != std::end(kWithin) ||
+    if (std::ranges::find(kWithin, data.name) != std::end(kWithin) || is_script(data) ||
         std::ranges::find(all, data.name, &RespCommand::name) != all.end()) {
       continue;
     }

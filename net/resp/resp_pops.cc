@@ -12,6 +12,7 @@
 #include "datatypes/data_elements.h"
 #include "datatypes/element.h"
 #include "net/resp/resp_data.h"
+#include "net/resp/resp_streams.h"
 
 namespace capstan::net {
 namespace {
@@ -135,6 +136,12 @@ constexpr std::array kTable = std::to_array<RespCommand>({
 
 RequestOp PopCommand::pop_from(std::span<const std::string> sources) const {
   DataRequest data{before_keys};
+  if (format == Format::kStreams) {
+    for (std::size_t i = 0; i < keys.size(); ++i) {
+      data.args.insert(data.args.end(), {keys[i], after_keys[i]});
+    }
+    return {std::move(data)};
+  }
   data.args.insert(data.args.end(), sources.begin(), sources.end());
   data.args.insert(data.args.end(), after_keys.begin(), after_keys.end());
   return {std::move(data)};
@@ -152,6 +159,7 @@ TxnRequest PopCommand::request() const {
 }
 
 void PopCommand::write_reply(RespWriter& out, const DataResult& result) const {
+  if (format == Format::kStreams) return write_stream_read(out, result);
   if (const auto* error = std::get_if<DataError>(&result.value)) return out.error(error->text);
   if (std::holds_alternative<std::monostate>(result.value)) {
     return format == Format::kElement ? out.null() : out.null_array();
@@ -170,11 +178,13 @@ void PopCommand::write_reply(RespWriter& out, const DataResult& result) const {
 std::span<const RespCommand> pop_commands() { return pops::kTable; }
 
 bool is_blocking(const RespCommand& command) {
-  return command.plan == pops::plan_pop && command.name.starts_with('b');
+  return command.plan == plan_stream_read ||
+         (command.plan == pops::plan_pop && command.name.starts_with('b'));
 }
 
 std::expected<PopCommand, std::string> parse_pop(const RespArgs& args) {
   const RespCommand& command = *find_resp_command(args[0]);
+  if (command.plan == plan_stream_read) return parse_stream_read(args);
   const auto rest = std::span(args).subspan(1);
   if (!is_blocking(command)) return pops::parse_without_timeout(command.name, rest);
   const bool timeout_first = command.name.ends_with("mpop");

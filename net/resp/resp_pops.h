@@ -21,6 +21,7 @@ struct PopCommand {
     kElement,  // BLMOVE: element
     kFlat,     // BLPOP: [key, element]; BZPOPMIN: [key, member, score]
     kNested,   // LMPOP: [key, [element...]]; ZMPOP: [key, [[member, score]...]]
+    kStreams,  // XREAD and XREADGROUP, which read all keys; `after_keys` has an ID for each
   };
 
   // The data command is `before_keys`, any of `keys`, and `after_keys`.
@@ -28,6 +29,7 @@ struct PopCommand {
   bool sorted_set = false;
   Format format = Format::kFlat;
   Micros timeout = 0;  // 0: none
+  bool waits = true;   // false for a stream read without BLOCK
 
   // The key that receives the element, or null.
   const std::string* destination() const {

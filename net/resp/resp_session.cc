@@ -36,6 +36,15 @@ constexpr RespCommand connection_command(std::string_view name, int arity, int f
           .flags = flags};
 }
 
+// A script has a handler, but is pipelined like a command with a plan.
+template <auto kMember, bool kByDigest, RespCommand::Kind kKind>
+constexpr RespCommand script_command(std::string_view name) {
+  RespCommand row = connection_command<kMember, kByDigest, kKind>(
+      name, -3, RespCommand::kInMulti | RespCommand::kDatabase);
+  row.kind = kKind;
+  return row;
+}
+
 std::string unknown_command(const RespArgs& args) {
   if (const std::string_view why = why_absent(args[0]); !why.empty()) return std::string(why);
   std::string text = "ERR unknown command '" + std::string(args[0].substr(0, 128)) +
@@ -86,6 +95,10 @@ std::span<const RespCommand> RespSession::connection_commands() {
       connection_command<&RespSession::dbsize>("dbsize", 1, kDatabase),
       connection_command<&RespSession::discard>("discard", 1, kInMulti),
       connection_command<&RespSession::echo>("echo", 2, kInMulti),
+      script_command<&RespSession::eval, false, Kind::kWrite>("eval"),
+      script_command<&RespSession::eval, false, Kind::kRead>("eval_ro"),
+      script_command<&RespSession::eval, true, Kind::kWrite>("evalsha"),
+      script_command<&RespSession::eval, true, Kind::kRead>("evalsha_ro"),
       connection_command<&RespSession::exec>("exec", 1, kInMulti),
       connection_command<&RespSession::flush>("flushall", -1, kDatabase),
       connection_command<&RespSession::flush>("flushdb", -1, kDatabase),
@@ -103,6 +116,7 @@ std::span<const RespCommand> RespSession::connection_commands() {
       connection_command<&RespSession::reset>("reset", 1, kInMulti | kSubscribed),
       connection_command<&RespSession::role>("role", 1, kInMulti),
       connection_command<&RespSession::scan, '\0'>("scan", -2, kDatabase),
+      connection_command<&RespSession::script>("script", -2, kInMulti),
       connection_command<&RespSession::select>("select", 2, kInMulti),
       connection_command<&RespSession::sentinel>("sentinel", -2),
       connection_command<&RespSession::describe, say_slowlog>("slowlog", -2),
@@ -145,7 +159,8 @@ void RespSession::run(const RespCommand* found, const RespArgs& args) {
 void RespSession::run_with_plan(const RespCommand& command, const RespArgs& args) {
   if (!multi_ && is_blocking(command)) {
     auto pop = parse_pop(args);
-    return pop ? block(*std::move(pop)) : say_error(std::move(pop.error()));
+    if (!pop) return say_error(std::move(pop.error()));
+    if (pop->waits) return block(*std::move(pop));
   }
   auto plan = plan_of(command, args);
   if (plan) {

@@ -159,6 +159,8 @@ class RespSession final : public Session,
   void abandon_blocked(std::string_view error);
 
   // Commands of the connection itself.
+  void eval(const RespArgs& args, bool by_digest, Kind kind);
+  void script(const RespArgs& args);
   void sentinel(const RespArgs& args);
   void role(const RespArgs& args);
   void describe_channels(const RespArgs& args);

@@ -55,6 +55,8 @@ struct DoorOptions {
   Micros http_idle_timeout = 120 * kSecond;     // a kept-alive connection without a request
   std::shared_ptr<pubsub::Broker> broker = {};  // null: messages stay within this listener
   bool redis_failover = false;                  // treat all Redis clients as Sentinel clients
+  // Returns the error of a script that does not compile.
+  std::optional<std::string> (*check_script)(ByteView source) = nullptr;
 };
 
 // For /metrics and tests.

@@ -19,6 +19,9 @@ inline constexpr std::size_t kRespUsedCursorsMax = 10'000;
 
 class RespCursors {
  public:
+  RespCursors() = default;
+  explicit RespCursors(std::uint64_t start) : last_(start) {}
+
   // Never returns 0, which ends a scan. Forgets the oldest cursors, those already used first.
   std::uint64_t add(std::string next_key) {
     bytes_ += kEntryBytes + next_key.size();

@@ -26,6 +26,7 @@
 namespace capstan::net {
 
 class RespSession;
+class ScriptCache;
 class WaitQueues;
 
 // What all sessions of a door share.
@@ -44,6 +45,7 @@ struct DoorContext {
   ReplyBuffers reply_buffers = {};
   std::shared_ptr<pubsub::Broker> broker = options.broker;
   std::map<std::int64_t, RespSession*> resp_sessions = {};  // by client ID
+  std::shared_ptr<ScriptCache> scripts = {};
 
   // Bytes of incomplete requests are drawn from one budget. False: it is used up.
   bool take_buffer(std::size_t bytes) {

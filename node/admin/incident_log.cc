@@ -44,7 +44,7 @@ std::string recordable(const std::string& key) {
 
 void add_asked_command(const DataRequest& data, std::vector<IncidentLog::Asked>& out) {
   const DataCommand* command = command_of(data);
-  if (command == nullptr) return;
+  if (command == nullptr || command->added_key() >= data.args.size()) return;
   const std::string_view name = command->name;
   const std::string& key = data.args[std::max<std::size_t>(command->added_key(), 1)];
   if (command->kind == DataCommand::Kind::kReads || (name == "getex" && data.args.size() == 2)) {

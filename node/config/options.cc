@@ -42,9 +42,11 @@ constexpr Option kOptions[] = {
     {"siblings", kText, "RULE", "", "",
      "handling of concurrent MV.SET values in a switch to CP: refuse (default), latest or keep",
      "keyspace switch-mode", false, kAnyCase},
+    {"scripts", kText, "RULE", "", "", "what scripts may do in AP mode: read (default) or write",
+     "keyspace", false, kAnyCase},
     {"types", kText, "TYPE,...", "", "",
      "create: allowed types among string, number, hash, set, zset, json, hyperloglog, register, "
-     "list (default: all)",
+     "list, stream (default: all)",
      "keyspace", false, kAnyCase},
     {"lab", kSwitch, "", "", "", "allow fault injection with capstan lab", "serve"},
     {"one-way", kSwitch, "", "", "", "delay, loss: affect only frames sent by the first side",

@@ -31,6 +31,7 @@ Machine::Machine(MachineConfig config, std::unique_ptr<Store> store, PeerSender&
       stores_(stores) {
   config_.engine.clocks = &clocks_;
   config_.engine.cluster_version = [this] { return config_.versions.active; };
+  config_.engine.rules = [this]() -> const KeyspaceRules& { return rules(); };
   config_.engine.memtables = std::make_shared<MemtableUsage>();
   config_.engine.tokens = Tokens::of(config_.engine);
   sessions_ = std::make_unique<KeyspaceSessions>(config_.engine, groups_, waits_, resubmit());

@@ -43,6 +43,9 @@ void find_obstacles(const cp::Keyspaces* known, const ap::Engine* group,
       result.obstacles.push_back(
           {std::move(key), "it is attached to a lease, and leases cannot change mode"});
     }
+    for (std::string& key : known->with(rule).streams(rule, kListedInATurn)) {
+      result.obstacles.push_back({std::move(key), "it is a stream, and streams require CP mode"});
+    }
     return;
   }
   if (group->busy()) {  // the client asks for the same page again

@@ -11,6 +11,7 @@
 #include "core/util/version.h"
 #include "cp/engine/engine.h"
 #include "net/door/door.h"
+#include "net/script/interpreter.h"
 #include "node/admin/overview.h"
 #include "node/config/exit_codes.h"
 #include "node/config/listener_config.h"
@@ -203,6 +204,7 @@ void Node::Parts::make_machine(std::unique_ptr<Store> store) {
   with.engine.memtable_bytes_max = stores.memory().memtable_bytes;
   with.engine.key_cache_bytes = stores.memory().key_cache_bytes;
   with.engine.commit_notice_delay = kMillisecond;
+  with.engine.interpret_script = net::script::interpret;
   with.engine.seed = entropy();
   with.engine.incompatible = [](const std::string& message) {
     std::fprintf(stderr, "capstan serve: %s\n", message.c_str());
@@ -295,6 +297,7 @@ Status Node::Parts::open_ports() {
   front.names.insert(front.names.end(), config.host_whitelist.begin(), config.host_whitelist.end());
   front.broker = peers.broker();
   front.redis_failover = config.redis_failover;
+  front.check_script = net::script::compile_error;
   front.cors = config.cors;
   front.restricts_hosts = !config.host_whitelist.empty();
   front.listen = door_addresses(config);

@@ -13,6 +13,7 @@
 #include "cp/engine/records.h"
 #include "cp/state/state_machine.h"
 #include "datatypes/element.h"
+#include "net/script/interpreter.h"
 #include "node/config/exit_codes.h"
 #include "node/machine/orphan_report.h"
 #include "node/machine/stores.h"
@@ -123,7 +124,7 @@ Status OfflineBackup::add_cp_store() {
   if (!data) return std::unexpected(data.error());
   if (*data == nullptr) return absent();
   Table table(*(*data)->base, exit_on_read_error(directory(kRaftGroup)));
-  cp::StateMachine machine(table, identity_.mode);
+  cp::StateMachine machine(table, identity_.mode, net::script::interpret);
   cp::StateMachine::Position position = machine.load();
   const cp::Replayed log = cp::replay(recovered_from(**data), position.applied, position.config);
   if (log.state.impaired || log.state.hard.standing == cp::Standing::kImpaired) {

@@ -166,7 +166,7 @@ TEST_CASE("router: of every command that adds it is known what it writes") {
   }
   CHECK(keeps_type == std::set<std::string_view>{"copy", "getex", "linsert", "lpushx", "lset",
                                                  "persist", "pexpire", "pexpireat", "rename",
-                                                 "renamenx", "rpushx"});
+                                                 "renamenx", "rpushx", "script.run"});
   for (const std::string_view words : {"number", "string,hash,zset", "set,json,hyperloglog"}) {
     CHECK(to_text(*key_types_of(words)) == words);
   }

@@ -13,7 +13,7 @@ from dataclasses import dataclass
 from list_samples import LIST_FORMS
 
 KEY_SLOTS = ("string", "counter", "hash", "set", "zset", "hll", "json", "mv", "flag", "max", "min",
-             "rw", "bounded", "list", "target")
+             "rw", "bounded", "list", "stream", "target")
 
 # Braces enclose arguments that may repeat. "#" is the number of repeats of the next such group.
 _REDIS_FORMS = """
@@ -104,6 +104,29 @@ rw.has <rw> <member>
 rw.clear|rw.members|rw.card <rw>
 bounded.add|bounded.take <bounded> <number>
 bounded.get <bounded>
+xadd <stream> * {<field> <value>}
+xadd <stream> MAXLEN ~ <count> * <field> <value>
+xlen <stream>
+xrange <stream> <start> + COUNT <count>
+xrevrange <stream> + - COUNT <count>
+xread COUNT <count> BLOCK 1 STREAMS <stream> <start>
+xdel <stream> {<number>}
+xtrim <stream> MINID <start>
+xsetid <stream> <time_ms> ENTRIESADDED <count>
+xgroup CREATE <stream> <name> 0 MKSTREAM ENTRIESREAD <count>
+xgroup DELCONSUMER <stream> <name> <member>
+xreadgroup GROUP <name> <member> COUNT <count> STREAMS <stream> >
+xack <stream> <name> {<number>}
+xpending <stream> <name> IDLE <number> - + <count>
+xclaim <stream> <name> <member> <number> {<number>} FORCE IDLE <number> RETRYCOUNT <count>
+xautoclaim <stream> <name> <member> <number> 0 COUNT <count>
+xinfo STREAM <stream> FULL COUNT <count>
+eval return(redis.call('append',KEYS[1],ARGV[1]:rep(ARGV[2]))) 1 <string> <value> <count>
+eval_ro return(redis.call('hgetall',KEYS[1])) # {<hash>}
+eval_ro return(cmsgpack.pack(cjson.decode(ARGV[1]))) 1 <string> <document>
+evalsha|evalsha_ro <name> 0
+script LOAD <value>
+script FLUSH
 multi|exec|discard|unwatch|quit|reset|time|dbsize|info|command|ping|hello
 subscribe|psubscribe|unsubscribe|punsubscribe {<channel>}
 subscribe {<string>}

@@ -44,15 +44,16 @@ REDIS_NEEDS = table(
     (PUBLIC, "auth hello ping echo quit reset select client command config time multi exec discard "
              "unwatch unsubscribe punsubscribe slowlog latency role sentinel"),
     (ROOT, "flushdb flushall"),
-    (LOGIN, "dbsize info wait"),
+    (LOGIN, "dbsize info wait script evalsha evalsha_ro"),
     (READ, "watch scan hscan sscan zscan subscribe psubscribe pubsub"),
     (WRITE, "json.set json.merge json.del json.forget json.clear mv.set flag.enable flag.disable "
-            "rw.add rw.rem rw.clear publish"),
-    (BOTH, "json.numincrby max.set min.set bounded.add bounded.take setnx msetnx"),
+            "rw.add rw.rem rw.clear publish xgroup"),
+    (BOTH, "json.numincrby max.set min.set bounded.add bounded.take setnx msetnx eval xclaim "
+           "xautoclaim xreadgroup"),
 ) | {"scan <cursor> TYPE hash": READ_ALL, "zadd <zset> INCR <float> <member>": BOTH,
      "capstan OUTCOME": PUBLIC, "capstan EXPLAIN <key>": READ, "capstan KEYSPACE <key>": LOGIN,
      "capstan TOKEN": LOGIN, "pubsub CHANNELS <pattern>": LOGIN,
-     "client LIST ID {<count>}": LOGIN, "client KILL ADDR <name>": LOGIN}
+     "client LIST ID {<count>}": LOGIN, "client KILL ADDR <name>": LOGIN, "script FLUSH": ROOT}
 
 ROUTE_NEEDS = table(
     (PUBLIC, "/ /web/{file} /health /livez /readyz /version /metrics /api/v1/status /api/v1/lab "
@@ -119,7 +120,7 @@ class Target:
 
     def __init__(self, cluster, placement):
         self.node, self.prefix, self.mode = cluster.nodes[0], placement.prefix, cluster.mode
-        self.values = Values(self.prefix)
+        self.values, self.has_streams = Values(self.prefix), placement.mode == "cp"
         self.channel = grpc_calls.channel(self.node)
         self.tokens = {None: None}
         api = self.node.api
@@ -147,6 +148,8 @@ class Target:
                     for name, key, *rest in map(str.split, re.split("[;\n]", lines))]
         if "--max-cluster-version=1" in self.node.flags:  # lists need version 2
             commands = [words for words in commands if words[0] != "RPUSH"]
+        elif self.has_streams:
+            commands.append(("XADD", self.prefix + "stream", 1, SECRET, SECRET))
         self.node.pipeline([("DEL", *(self.prefix + slot for slot in KEY_SLOTS)), *commands])
 
     def state(self):

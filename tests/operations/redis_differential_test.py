@@ -148,7 +148,8 @@ class Run:
         first = self.clients[0]
         ours, theirs = ({row[1][0][1].decode() for row in connection.call(b"command")[1]}
                         for connection in (first.ours, first.theirs))
-        self.names = ours & theirs
+        # lua_test.py and streams_test.py compare the others.
+        self.names = {x for x in ours & theirs if not x.startswith(("eval", "script", "x"))}
         self.generator = Generator(self.rng, self.names)
         missing = self.names - self.generator.names - SCENARIO_COMMANDS
         assert not missing, f"add a form to redis_generator.py for {sorted(missing)}"

@@ -88,6 +88,12 @@ TEST_CASE("cluster mutants: a fenced founding group serves no reads") {
   check_scenario_catches(node::mutants::default_fence_ignored, fenced_founder_reads);
 }
 
+TEST_CASE("cluster mutants: a stream stays in CP mode") {
+  cp::Mutants::set(static_cast<int>(cp::Mutant::kStreamLeavesCp));
+  CHECK(stream_appears_during_switch() != "");
+  cp::Mutants::set(0);
+}
+
 TEST_CASE("cluster mutants: an orphan is not also a misrouted write") {
   check_scenario_catches(node::mutants::orphan_also_misrouted, founding_store_has_orphan);
   check_scenario_catches(node::mutants::foreign_increment_reported,

@@ -26,6 +26,7 @@
 #include "tests/sim/listeners.h"
 #include "tests/sim/oversized_writer.h"
 #include "tests/sim/restart_check.h"
+#include "tests/sim/script_users.h"
 
 namespace capstan::sim {
 
@@ -70,6 +71,7 @@ class ApRun {
         listener_(cluster_),
         oversized_(cluster_, seed),
         list_queue_(cluster_, seed),
+        scripts_(cluster_, seed),
         large_hashes_(cluster_, seed),
         causal_reads_(cluster_, seed) {}
 
@@ -91,6 +93,7 @@ class ApRun {
     keyspace_users_.start();
     oversized_.start();
     list_queue_.start();
+    scripts_.start();
     large_hashes_.start();
     causal_reads_.start();
     replacer_.start();
@@ -111,6 +114,7 @@ class ApRun {
     finish_watchers();
     check_accounts();
     list_queue_.verify(members_);
+    scripts_.verify(members_);
     large_hashes_.verify(members_);
     check_users();
     floats_.verify(members_);
@@ -382,6 +386,7 @@ class ApRun {
   Listener listener_;
   OversizedWriter oversized_;
   ListQueue list_queue_;
+  ScriptUsers scripts_;
   LargeHashes large_hashes_;
   CausalReads causal_reads_;
   DiskReplacer replacer_{cluster_};

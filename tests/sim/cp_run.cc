@@ -21,6 +21,7 @@
 #include "tests/sim/quota_check.h"
 #include "tests/sim/raft_oracle.h"
 #include "tests/sim/restart_check.h"
+#include "tests/sim/script_users.h"
 #include "tests/sim/truth_keeper.h"
 #include "tests/sim/watchers.h"
 
@@ -53,6 +54,7 @@ class CpRun {
         listener_(cluster_),
         oversized_(cluster_, seed),
         list_queue_(cluster_, seed),
+        scripts_(cluster_, seed),
         large_hashes_(cluster_, seed) {}
 
   Cluster& cluster() { return cluster_; }
@@ -69,6 +71,7 @@ class CpRun {
     keyspace_users_.start();
     oversized_.start();
     list_queue_.start();
+    scripts_.start();
     large_hashes_.start();
     replacer_.start();
     duplicates_.start();
@@ -88,6 +91,7 @@ class CpRun {
     keyspace_users_.verify(members_, kAlikeWithin);
     check_histories();
     list_queue_.verify(members_);
+    scripts_.verify(members_);
     large_hashes_.verify(members_);
     check_swept();
     check_compared();
@@ -469,6 +473,7 @@ class CpRun {
   Listener listener_;
   OversizedWriter oversized_;
   ListQueue list_queue_;
+  ScriptUsers scripts_;
   LargeHashes large_hashes_;
   DiskReplacer replacer_{cluster_};
   DuplicateRunner duplicates_{cluster_};

@@ -211,6 +211,18 @@ inline std::string orphans_meet_misrouted_increments() {
   return sum == 111 ? "" : "the sum is " + std::to_string(sum);
 }
 
+// A stream is created after the switch has checked its keyspace.
+inline std::string stream_appears_during_switch() {
+  QuietCluster world(Mode::kCp);
+  SimNode& node = world.cluster.node(0);
+  REQUIRE(world.insist(0, QuietCluster::change(KeyspaceRequest::Action::kCreate, "s/", Mode::kCp)));
+  const auto succeeds = [](const Reply& reply) { CHECK(reply.outcome == Outcome::kOk); };
+  node.submit(QuietCluster::change(KeyspaceRequest::Action::kSwitch, "s/", Mode::kAp), succeeds);
+  node.submit(redis_command({"xadd", "s/events", "*", "f", "v"}), succeeds);
+  world.cluster.wait(10 * kSecond);
+  return world.reaches_mode(0, "s/", Mode::kCp, kSecond) ? "" : "the stream is in AP mode";
+}
+
 inline std::string quorum_requests_cross_switches() {
   std::string refusal;
   for (const Mode founded : {Mode::kCp, Mode::kAp}) {

@@ -203,6 +203,10 @@ TEST_CASE("default keyspace: an orphan is not also a misrouted write") {
   CHECK(orphans_meet_misrouted_increments() == "");
 }
 
+TEST_CASE("levels: a new stream ends a switch to AP mode") {
+  CHECK(stream_appears_during_switch() == "");
+}
+
 TEST_CASE("default keyspace: the write of an empty node that missed the switch is reported") {
   QuietCluster world(Mode::kAp);
   switch_default(world, Mode::kCp);

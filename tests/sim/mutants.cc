@@ -54,6 +54,7 @@ const Switch kSwitches[] = {
     CAPSTAN_SWITCH(ap::mutants, batch_during_sync),
     CAPSTAN_SWITCH(ap::mutants, batch_answered_early),
     CAPSTAN_SWITCH(ap::mutants, trust_clock),
+    CAPSTAN_SWITCH(ap::mutants, script_effect_dropped),
     CAPSTAN_SWITCH(ap::mutants, yes_wins),
     CAPSTAN_SWITCH(node::mutants, handover_unfinished),
     CAPSTAN_SWITCH(node::mutants, backup_omits_keyspace),

@@ -38,6 +38,7 @@ const std::map<std::string, bool Options::*> kOptionFlags = {
     {"restart", &Options::restart},
     {"restored", &Options::restored},
     {"rot", &Options::rot},
+    {"scripts", &Options::scripts},
     {"salvage_crash", &Options::salvage_crash},
     {"slow_process", &Options::slow_process},
     {"stall", &Options::stall},
@@ -176,7 +177,8 @@ Options draw_options(Mode mode, Rng& rng, const Overrides& overrides) {
   o.duplicate = rng.chance(0.15);
   for (const auto& [name, value] : overrides) o.*kOptionFlags.at(name) = value;
   if (o.levels && !overrides.contains("keyspaces")) o.keyspaces = rng.chance(cp ? 0.8 : 0.4);
-  if (o.levels || o.salvage_crash) o.chaos = rng.between(2, 6) * kSecond;
+  if (o.scripts && !cp) o.keyspaces = true;  // the permission to write is a keyspace setting
+  if (o.levels || o.salvage_crash || o.scripts) o.chaos = rng.between(2, 6) * kSecond;
   if (o.members) o.spares = cp ? 2 : one_of(rng, {1, 2});
   if (o.keyspaces) o.sweep_changes = std::max<std::size_t>(o.sweep_changes, 50);
   return o;

@@ -81,6 +81,7 @@ struct Options {
   bool moves = false;      // CP: the leader is asked to hand over
   bool members = false;    // they come and go
   bool levels = false;     // the workload of level_run.cc replaces all others; never drawn
+  bool scripts = false;        // tests/sim/script_users.h; never drawn
   bool salvage_crash = false;  // AP: a power loss follows the restore of salvaged rows; never drawn
   int spares = 0;          // machines beyond the first members
   bool backups = false;    // CP: somebody takes them

@@ -9,6 +9,7 @@
 #include "core/util/check.h"
 #include "core/util/hash.h"
 #include "cp/engine/engine.h"
+#include "net/script/interpreter.h"
 #include "tests/sim/batched_request.h"
 #include "tests/sim/oversized_writer.h"
 #include "tests/sim/state_report.h"
@@ -197,6 +198,7 @@ void SimNode::start() {
     saved_lifecycle_ = record;
     return Status();
   };
+  config.engine.interpret_script = net::script::interpret;
   host(std::make_unique<node::Machine>(config, *base_, *disk_, *this, std::move(recovered),
                                        &stores_));
   if (const cp::Engine* engine = machine()->cp_engine()) {

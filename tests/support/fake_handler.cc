@@ -9,6 +9,7 @@
 #include "datatypes/data_command.h"
 #include "datatypes/element.h"
 #include "datatypes/expiry.h"
+#include "datatypes/script_call.h"
 #include "engine/request_check.h"
 #include "engine/request_traits.h"
 #include "tests/support/request_ops.h"
@@ -208,7 +209,8 @@ ResponseOp FakeHandler::run(const RequestOp& op) {
     out.result = txn(*nested);
   } else if (const auto* data = std::get_if<DataRequest>(&op.op)) {
     Data store(*this);
-    out.result = run_data(store, *data);
+    out.result = is_script(*command_of(*data)) ? DataResult{DataError{"ERR no interpreter"}}
+                                               : run_data(store, *data);
   }
   out.revision = Revision{revision_};
   return out;

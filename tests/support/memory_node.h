@@ -10,6 +10,7 @@
 
 #include "core/storage/memory_base.h"
 #include "core/util/check.h"
+#include "net/script/interpreter.h"
 #include "node/machine/backup_format.h"
 #include "node/machine/machine.h"
 #include "node/server/backup_loader.h"
@@ -49,6 +50,7 @@ class MemoryNode final : private node::Stores, private node::PeerSender {
 
   void start() {
     const GroupId id = node::default_group_id(config.mode, config.engine);
+    config.engine.interpret_script = net::script::interpret;
     machine_ = std::make_unique<node::Machine>(config, make_store(id),
                                                static_cast<node::PeerSender&>(*this),
                                                static_cast<node::Stores*>(this));

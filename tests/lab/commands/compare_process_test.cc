@@ -13,6 +13,7 @@
 #include "lab/run/child_process.h"
 #include "node/config/exit_codes.h"
 #include "tests/lab/commands/run_compare.h"
+#include "tests/support/asked.h"
 #include "tests/support/shell.h"
 #include "tests/support/skip.h"
 #include "tests/support/temp_dir.h"
@@ -25,7 +26,9 @@ namespace fs = std::filesystem;
 std::string free_address() { return "127.0.0.1:" + std::to_string(free_port_pair().value()); }
 
 std::vector<std::string> quick_args(const std::string& out) {
-  return {"compare", "--quick", "--seed=3", "--rate=40", "--keys=60", "--out=" + out};
+  // The full load overloads two cores if the nodes run under a sanitizer.
+  return {"compare", "--quick", "--seed=3", "--rate=" + std::to_string(test::share_of(40)),
+          "--keys=" + std::to_string(test::share_of(60)), "--out=" + out};
 }
 
 // A quick comparison with more flags, run to its end in a scratch directory.

@@ -114,9 +114,9 @@ TEST_CASE("resp: of many elements each is about as likely to be drawn") {
 
 TEST_CASE("resp: what is missing for a reason says so, and spoils a transaction") {
   RespScript script;
-  CHECK(script.say("XADD s * a 1").starts_with("-ERR refused: streams are not supported."));
+  CHECK(script.say("ACL LIST").starts_with("-ERR refused: ACL is not supported."));
   script.say("multi");
-  CHECK(script.say("eval x 0").starts_with("-ERR refused: scripts are not supported."));
+  CHECK(script.say("fcall x 0").starts_with("-ERR refused: functions are not supported."));
   CHECK(script.say("exec").starts_with("-EXECABORT"));
   for (const char* command : {"memory doctor", "memory usage"}) {
     script.say("multi");

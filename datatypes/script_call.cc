@@ -1,0 +1,92 @@
+#include "datatypes/script_call.h"
+
+#include <algorithm>
+#include <array>
+#include <utility>
+#include <variant>
+
+#include "core/util/coding.h"
+
+namespace capstan {
+namespace {
+
+constexpr DataCommand script_row(std::string_view name, DataCommand::Kind kind,
+                                 Permission::Kind access) {
+  return {.name = name,
+          .arity = -ScriptCall::kFirstKey,
+          .kind = kind,
+          .first_key = ScriptCall::kFirstKey,
+          .last_key = -1,
+          .key_step = 1,
+          .element_step = 0,
+          .run = nullptr,
+          .access = {access},
+          .since = ClusterVersion::k3};
+}
+constexpr std::array kScriptRows{
+    script_row("script.read", DataCommand::Kind::kReads, Permission::Kind::kRead),
+    script_row("script.run", DataCommand::Kind::kAdds, Permission::Kind::kReadWrite)};
+
+template <class Txn, class Visit>
+void each_script(Txn& txn, const Visit& visit) {
+  for (auto* branch : {&txn.success, &txn.failure}) {
+    for (auto& op : *branch) {
+      if (auto* nested = std::get_if<TxnRequest>(&op.op)) each_script(*nested, visit);
+      auto* data = std::get_if<DataRequest>(&op.op);
+      const DataCommand* command = data != nullptr ? command_of(*data) : nullptr;
+      if (command != nullptr && is_script(*command)) visit(*data);
+    }
+  }
+}
+
+}  // namespace
+
+DataRequest ScriptCall::request() const {
+  std::string input;
+  put_u8(input, static_cast<std::uint8_t>(protocol));
+  put_u64(input, seed);
+  put_varint(input, static_cast<std::uint64_t>(received));
+  for (const auto* list : {&keys, &arguments}) {
+    put_varint(input, list->size());
+    for (const ByteView item : *list) put_bytes(input, item);
+  }
+  DataRequest out;
+  out.args.reserve(kFirstKey + keys.size());
+  out.args.emplace_back(kScriptRows[read_only ? 0 : 1].name);
+  out.args.emplace_back();
+  out.args.emplace_back(source);
+  out.args.push_back(std::move(input));
+  for (const ByteView key : keys) {
+    if (!key.empty()) out.args.emplace_back(key);  // libraries pass "" for an unused key
+  }
+  return out;
+}
+
+std::optional<ScriptCall> ScriptCall::of(const DataRequest& request) {
+  ScriptCall call{.source = request.args[2], .read_only = request.args[0] == kScriptRows[0].name};
+  Reader in(request.args[3]);
+  call.protocol = in.u8();
+  call.seed = in.u64();
+  call.received = static_cast<Micros>(in.varint());
+  for (auto* list : {&call.keys, &call.arguments}) {
+    for (std::uint64_t left = in.varint(); left > 0 && in.ok(); --left) list->push_back(in.bytes());
+  }
+  const bool valid = in.done() && call.received >= 0 && (call.protocol == 2 || call.protocol == 3);
+  return valid ? std::optional(std::move(call)) : std::nullopt;
+}
+
+bool has_script(const TxnRequest& txn) {
+  bool found = false;
+  each_script(txn, [&](const DataRequest&) { found = true; });
+  return found;
+}
+
+void restrict_scripts(TxnRequest& txn, const std::function<bool(ByteView)>& applies) {
+  each_script(txn, [&](DataRequest& script) {
+    if (applies(first_key_of(script))) script.args[1] = "declared";
+  });
+}
+
+std::span<const DataCommand> script_commands() { return kScriptRows; }
+
+}  // namespace capstan

@@ -1,0 +1,50 @@
+// A Lua script as a data command, which the engines pass to engine/script_host.h:
+//
+//   script.run | script.read   scope   source   input   key...
+//
+// The input holds everything that a run depends on besides the stored data. The keys route the
+// request. The scope is "declared" if the script may use no other key, and otherwise empty.
+#pragma once
+
+#include <cstdint>
+#include <optional>
+#include <span>
+#include <string>
+#include <vector>
+
+#include "datatypes/data_command.h"
+
+namespace capstan {
+
+struct ScriptCall {
+  static constexpr int kFirstKey = 4;
+
+  ByteView source;
+  std::vector<ByteView> keys = {}, arguments = {};
+  bool read_only = false;
+  int protocol = 2;  // of the reply
+  std::uint64_t seed = 0;
+  Micros received = 0;  // Unix time
+
+  DataRequest request() const;
+  // The result refers to the request. Nullopt: the input is malformed.
+  static std::optional<ScriptCall> of(const DataRequest& request);
+};
+
+inline bool is_script(const DataCommand& command) { return command.run == nullptr; }
+bool has_script(const TxnRequest& txn);
+
+// Restricts the scripts of a transaction to their declared keys, if `applies` to their first key.
+void restrict_scripts(TxnRequest& txn, const std::function<bool(ByteView first_key)>& applies);
+inline bool is_restricted(const DataRequest& script) { return !script.args[1].empty(); }
+inline std::span<const std::string> declared_keys(const DataRequest& script) {
+  return std::span(script.args).subspan(ScriptCall::kFirstKey);
+}
+// This key selects the keyspace. It is empty if the script declares none.
+inline ByteView first_key_of(const DataRequest& script) {
+  return declared_keys(script).empty() ? ByteView() : declared_keys(script).front();
+}
+
+std::span<const DataCommand> script_commands();
+
+}  // namespace capstan

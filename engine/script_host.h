@@ -1,0 +1,67 @@
+// Runs the commands of one script (datatypes/script_call.h) on an engine.
+//
+// A command gets the checks of a client's request. The interpreter translates Redis commands, so
+// it belongs to a higher layer (net/script), and the node passes it in.
+//
+// Invariants:
+// - Every key belongs to the keyspace of the script's first key.
+// - The request's budget is exceeded after abort(), so the engine rolls the whole request back.
+// - No command runs once the budget is exceeded.
+#pragma once
+
+#include <expected>
+#include <functional>
+#include <optional>
+#include <string>
+
+#include "core/api/keyspace.h"
+#include "datatypes/request_budget.h"
+#include "datatypes/script_call.h"
+#include "engine/script_environment.h"
+
+namespace capstan {
+
+class ScriptHost {
+ public:
+  struct Store {
+    Mode mode;
+    const Table& table;
+    RequestBudget& budget;
+    Micros unix_time;
+    std::function<TxnResult(TxnRequest&& command, bool writes)> execute;
+  };
+  static DataResult run(const ScriptEnvironment& environment, const Store& store,
+                        const DataRequest& script);
+
+  // An error is a Redis error, which the script may catch unless aborted() is true.
+  std::expected<TxnResult, std::string> call(TxnRequest command);
+  std::optional<std::string> permission_error(const RequestBody& command) const;
+  std::optional<std::string> publish_error(ByteView channel) const;
+  void forbid_writes() { read_only_ = true; }
+  // `detail` must be a constant.
+  void abort(Reason reason, const char* detail) { store_.budget.abort(reason, detail); }
+  bool aborted() const { return store_.budget.exceeded(); }
+  // Lets the engine end its turn after several scripts. The units are those of SlicedTask.
+  void report_work(std::size_t units) const;
+
+  // The replicated clock stands still without writes, so a read-only script does not use it.
+  Micros now() const { return call_.read_only ? call_.received : store_.unix_time; }
+  std::uint64_t reply_bytes_max() const { return store_.budget.limits().reply_bytes; }
+  bool has_written() const { return store_.budget.written() != written_before_; }
+
+ private:
+  ScriptHost(const ScriptEnvironment& environment, const Store& store, const DataRequest& script,
+             const ScriptCall& call)
+      : environment_(environment), store_(store), script_(script), call_(call) {}
+
+  void check_keyspace(const RequestBody& command, bool writes);
+
+  const ScriptEnvironment& environment_;
+  const Store& store_;
+  const DataRequest& script_;
+  const ScriptCall& call_;
+  bool read_only_ = call_.read_only;
+  const std::uint64_t written_before_ = store_.budget.written();
+};
+
+}  // namespace capstan

@@ -1,0 +1,103 @@
+#include "net/script/lua_arena.h"
+
+#include <sys/mman.h>
+
+#include <array>
+#include <bit>
+#include <cstdint>
+#include <cstring>
+#include <new>
+
+#include "core/util/check.h"
+
+namespace capstan::net::script {
+namespace {
+
+constexpr std::size_t kAlignment = std::size_t{1} << 32, kCommitStep = std::size_t{1} << 20;
+constexpr int kMapping = MAP_PRIVATE | MAP_ANONYMOUS | MAP_NORESERVE;
+
+struct SizeClass {
+  std::size_t index, bytes;
+};
+
+// Steps of 16 bytes up to 128, and then four classes per power of two.
+constexpr SizeClass size_class(std::size_t bytes) {
+  const auto shift = static_cast<std::size_t>(std::bit_width((bytes - 1) | 127U)) - 3;
+  const std::size_t steps = (bytes - 1) >> shift;
+  return {steps + 4 * (shift - 4), (steps + 1) << shift};
+}
+
+}  // namespace
+
+struct alignas(16) LuaArena::Header {
+  std::size_t used = sizeof(Header);
+  std::array<void*, size_class(kBytes).index + 1> free = {};
+};
+
+LuaArena::LuaArena() {
+  void* const mapped = mmap(nullptr, kAlignment + kBytes, PROT_NONE, kMapping, -1, 0);
+  CAPSTAN_ASSERT(mapped != MAP_FAILED);
+  const std::size_t skipped = -std::bit_cast<std::uintptr_t>(mapped) % kAlignment;
+  base_ = static_cast<char*>(mapped) + skipped;
+  if (skipped > 0) munmap(mapped, skipped);
+  munmap(base_ + kBytes, kAlignment - skipped);
+  commit(sizeof(Header));
+  new (base_) Header();
+}
+
+LuaArena::~LuaArena() { munmap(base_, kBytes); }
+
+LuaArena::Header& LuaArena::header() const { return *reinterpret_cast<Header*>(base_); }
+
+std::size_t LuaArena::used() const { return header().used; }
+
+// A member that is out of memory must stop, because the others run the script to its end.
+void LuaArena::commit(std::size_t bytes) {
+  if (bytes <= committed_) return;
+  committed_ = (bytes + kCommitStep - 1) / kCommitStep * kCommitStep;
+  const bool has_memory = mprotect(base_, committed_, PROT_READ | PROT_WRITE) == 0;
+  CAPSTAN_ASSERT(has_memory);
+}
+
+void* LuaArena::resize(void* block, std::size_t before, std::size_t after, std::size_t limit) {
+  CAPSTAN_ASSERT(limit <= kBytes);
+  Header& state = header();
+  void* const failure = after <= before ? block : nullptr;
+  void* moved = nullptr;
+  if (after > limit) return failure;
+  if (after > 0) {
+    const SizeClass wanted = size_class(after);
+    if (block != nullptr && wanted.index == size_class(before).index) return block;
+    moved = state.free[wanted.index];
+    if (moved != nullptr) {
+      state.free[wanted.index] = *static_cast<void**>(moved);
+    } else {
+      if (state.used + wanted.bytes > limit) return failure;
+      moved = base_ + state.used;
+      commit(state.used += wanted.bytes);
+    }
+    if (block != nullptr) std::memcpy(moved, block, before < after ? before : after);
+  }
+  if (block != nullptr) {
+    void*& head = state.free[size_class(before).index];
+    *static_cast<void**>(block) = head;
+    head = block;
+  }
+  return moved;
+}
+
+void LuaArena::restore(ByteView image) {
+  commit(image.size());
+  std::memcpy(base_, image.data(), image.size());
+  CAPSTAN_ASSERT(used() == image.size());
+}
+
+void LuaArena::release() {
+  if (committed_ <= kCommitStep) return;
+  const void* const mapped =
+      mmap(base_ + kCommitStep, committed_ - kCommitStep, PROT_NONE, kMapping | MAP_FIXED, -1, 0);
+  CAPSTAN_ASSERT(mapped != MAP_FAILED);
+  committed_ = kCommitStep;
+}
+
+}  // namespace capstan::net::script

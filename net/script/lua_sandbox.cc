@@ -1,0 +1,235 @@
+#include "net/script/lua_sandbox.h"
+
+#include <algorithm>
+#include <cmath>
+#include <utility>
+#include <vector>
+
+#include "core/util/hash.h"
+#include "core/util/sliced_task.h"
+#include "net/script/lua_source.h"
+
+namespace capstan::net::script {
+namespace {
+
+constexpr std::uint64_t kStepsMax = 100'000'000, kStepsPerUnit = 32, kHookInterval = 1000;
+constexpr std::size_t kMemoryMax = std::size_t{64} << 20, kCacheBytesMax = std::size_t{16} << 20;
+constexpr std::size_t kKiB = 1024;
+constexpr const char* kTooLong =
+    "refused: the script exceeds the limit of 100000000 instructions. Not applied.";
+constexpr const char* kTooLarge =
+    "refused: the script exceeds the memory limit of 64 MiB. Not applied.";
+constexpr const char* kTooDeep = "refused: the script exceeds the call depth limit. Not applied.";
+
+std::vector<std::unique_ptr<LuaSandbox>>& idle_sandboxes() {
+  thread_local std::vector<std::unique_ptr<LuaSandbox>> idle;
+  return idle;
+}
+
+int refuse_global(lua_State* lua) {
+  if (lua_gettop(lua) == 3) return luaL_error(lua, "Attempt to modify a readonly table");
+  return luaL_error(lua, "Script attempted to access nonexistent global variable '%s'",
+                    luaL_checkstring(lua, 2));
+}
+
+int open_libraries(lua_State* lua) {
+  for (const auto open :
+       {open_standard_library, open_math, open_patterns, open_codecs, open_redis}) {
+    open(lua);
+    lua_settop(lua, 0);
+  }
+  for (const char* name : {"KEYS", "ARGV"}) {
+    lua_newtable(lua);
+    lua_setglobal(lua, name);
+  }
+  lua_newtable(lua);
+  for (const char* event : {"__index", "__newindex"}) {
+    lua_pushcfunction(lua, refuse_global);
+    lua_setfield(lua, -2, event);
+  }
+  lua_setmetatable(lua, LUA_GLOBALSINDEX);
+  return 0;
+}
+
+}  // namespace
+
+LuaSandbox::LuaSandbox() {
+  lua_State* const lua = lua_newstate(allocate, this);  // allocate() reads lua_ meanwhile
+  lua_ = lua;
+  const int status = lua_cpcall(lua_, open_libraries, nullptr);
+  CAPSTAN_ASSERT(status == 0);
+  lua_gc(lua_, LUA_GCCOLLECT, 0);
+  empty_image_ = arena_.image();
+}
+
+std::unique_ptr<LuaSandbox, LuaSandbox::Return> LuaSandbox::borrow() {
+  auto& idle = idle_sandboxes();
+  if (idle.empty()) return {new LuaSandbox(), Return()};
+  std::unique_ptr<LuaSandbox, Return> sandbox(idle.back().release());
+  idle.pop_back();
+  return sandbox;
+}
+
+void LuaSandbox::Return::operator()(LuaSandbox* sandbox) const {
+  constexpr std::size_t kIdleMax = 2;
+  std::unique_ptr<LuaSandbox> owned(sandbox);
+  owned->redis = nullptr;
+  owned->arena_.release();
+  if (idle_sandboxes().size() < kIdleMax) idle_sandboxes().push_back(std::move(owned));
+}
+
+LuaSandbox& LuaSandbox::of(lua_State* lua) {
+  void* self = nullptr;
+  lua_getallocf(lua, &self);
+  return *static_cast<LuaSandbox*>(self);
+}
+
+// ---- Loading ------------------------------------------------------------------------------------
+
+std::expected<LuaSandbox::Compiled, std::string> LuaSandbox::compile(ByteView source) {
+  const auto text = prepare_source(source);
+  if (!text) return std::unexpected(text.error());
+  arena_.restore(empty_image_);
+  run_ = {};
+  lua_gc(lua_, LUA_GCSTOP, 0);  // the parser of Lua 5.1.5 does not protect the chunk's name
+  if (luaL_loadbuffer(lua_, text->data(), text->size(), "@user_script") != 0) {
+    return std::unexpected(lua_tostring(lua_, -1));
+  }
+  // The first collection is late, so a short script needs none.
+  run_.overdraft = true;
+  const int pause = lua_gc(lua_, LUA_GCSETPAUSE, arena_.used() < 1024 * kKiB ? 1000 : 200);
+  lua_gc(lua_, LUA_GCCOLLECT, 0);
+  lua_gc(lua_, LUA_GCSETPAUSE, pause);
+  set_hook();
+  return Compiled{std::string(source),
+                  arena_.image(),
+                  {.longest_text = run_.longest_text, .largest_block = run_.largest_block}};
+}
+
+std::expected<lua_State*, std::string> LuaSandbox::load(ByteView source) {
+  const std::uint64_t hash = xxh3(source);
+  auto cached = cache_.find(hash);
+  if (cached == cache_.end() || cached->second.source != source) {
+    auto compiled = compile(source);
+    if (!compiled) return std::unexpected(std::move(compiled.error()));
+    if (cached_bytes_ > kCacheBytesMax) {
+      cache_.clear();
+      cached_bytes_ = 0;
+    }
+    cached_bytes_ += source.size() + compiled->image.size();
+    cached = cache_.insert_or_assign(hash, *std::move(compiled)).first;
+  }
+  arena_.restore(cached->second.image);
+  run_ = cached->second.run;
+  return lua_;
+}
+
+// ---- Errors -------------------------------------------------------------------------------------
+
+int LuaSandbox::note_error(lua_State* lua) {
+  Run& run = of(lua).run_;
+  lua_Debug frame{};
+  for (int level = 1; frame.currentline <= 0 && lua_getstack(lua, level, &frame) != 0; ++level) {
+    lua_getinfo(lua, "l", &frame);
+    if (level == LUAI_MAXCCALLS) break;  // each tail call counts as a level
+  }
+  run.error_line = std::max(frame.currentline, 1);
+  if (lua_type(lua, 1) == LUA_TSTRING && check_text(lua, 1).ends_with("stack overflow")) {
+    run.stopped = kTooDeep;
+  }
+  return 1;
+}
+
+bool LuaSandbox::protected_call(int arguments, int results) {
+  const int handler = lua_gettop(lua_) - arguments;
+  allow_overdraft(true);  // the first call is not protected yet
+  lua_pushcfunction(lua_, note_error);
+  allow_overdraft(false);
+  lua_insert(lua_, handler);
+  const int status = lua_pcall(lua_, arguments, results, handler);
+  CAPSTAN_ASSERT(status >= 0);  // Lua has caught a C++ exception, which other members may not get
+  allow_overdraft(false);
+  if (status == LUA_ERRERR && run_.stopped == nullptr) run_.stopped = kTooDeep;
+  lua_remove(lua_, handler);
+  return status == 0;
+}
+
+int LuaSandbox::stop(const char* refusal) {
+  if (run_.stopped == nullptr) run_.stopped = refusal;
+  lua_pushnil(lua_);
+  return lua_error(lua_);
+}
+
+// ---- Limits -------------------------------------------------------------------------------------
+
+void* LuaSandbox::allocate(void* self, void* block, std::size_t before, std::size_t after) {
+  LuaSandbox& sandbox = *static_cast<LuaSandbox*>(self);
+  Run& run = sandbox.run_;
+  void* const moved =
+      sandbox.arena_.resize(block, before, after, run.overdraft ? LuaArena::kBytes : kMemoryMax);
+  if (after == 0) return nullptr;
+  if (moved == nullptr || sandbox.arena_.used() > kMemoryMax) run.stopped = kTooLarge;
+  run.steps += 4 + after / 32;
+  run.unpaced += 4 + after / 32;
+  // The sizes of a new string and of the buffer that built it differ by an odd number.
+  sandbox.note_size(after % 4 != 0 ? run.longest_text : run.largest_block, after);
+  return moved;
+}
+
+void LuaSandbox::note_size(std::size_t& largest, std::size_t bytes) {
+  if (bytes <= largest) return;
+  const std::uint64_t before = worst_instruction();
+  largest = bytes;
+  if (lua_ != nullptr && worst_instruction() != before) set_hook();
+}
+
+// In steps. One instruction can compare the longest string, or search the largest table.
+std::uint64_t LuaSandbox::worst_instruction() const {
+  return 1 + kStepsPerUnit * (run_.longest_text / (4 * kKiB) + run_.largest_block / (64 * kKiB));
+}
+
+void LuaSandbox::set_hook() {
+  const std::uint64_t interval = kStepsPerUnit * kHookInterval / worst_instruction();
+  lua_sethook(lua_, count_instructions, LUA_MASKCOUNT,
+              static_cast<int>(std::clamp<std::uint64_t>(interval, 1, kHookInterval)));
+}
+
+// Slices assume the worst instruction. The limit assumes less, so that large values stay usable.
+void LuaSandbox::count_instructions(lua_State* lua, lua_Debug* /*frame*/) {
+  LuaSandbox& sandbox = of(lua);
+  Run& run = sandbox.run_;
+  const auto count = static_cast<std::uint64_t>(lua_gethookcount(lua));
+  run.unpaced += count * (sandbox.worst_instruction() - 1);
+  sandbox.charge(count * (1 + run.longest_text / (4 * kKiB) + run.largest_block / (1024 * kKiB)));
+}
+
+void LuaSandbox::charge(std::uint64_t steps) {
+  run_.steps += std::min(steps, kStepsMax + 1);
+  if (run_.steps > kStepsMax || run_.stopped != nullptr) stop(kTooLong);
+  run_.unpaced += steps;
+  const std::size_t units = run_.unpaced / kStepsPerUnit;
+  run_.unpaced %= kStepsPerUnit;
+  run_.units += units;
+  SlicedTask::count_work(units);
+}
+
+void LuaSandbox::push_text(ByteView text) {
+  charge(4 + text.size() / 32);
+  note_size(run_.longest_text, text.size());
+  lua_pushlstring(lua_, text.empty() ? "" : text.begin(), text.size());
+}
+
+ByteView check_text(lua_State* lua, int index) {
+  std::size_t size = 0;
+  const char* const text = luaL_checklstring(lua, index, &size);
+  return {text, size};
+}
+
+int check_small_integer(lua_State* lua, int index, int absent) {
+  constexpr double kMax = 1e9;  // the difference of two also fits
+  const double value = luaL_optnumber(lua, index, absent);
+  luaL_argcheck(lua, !std::isnan(value), index, "number has no integer representation");
+  return static_cast<int>(std::clamp(value, -kMax, kMax));
+}
+
+}  // namespace capstan::net::script

@@ -1,0 +1,98 @@
+// A Lua 5.1 interpreter that runs one script at a time, deterministically and within limits.
+//
+// Each run starts from a memory image that was taken after the script's compilation. It therefore
+// sees nothing of an earlier run, and a cached script behaves exactly like a new one.
+//
+// Invariants:
+// - A run depends only on the source and on the values that the caller passes in. The charges, the
+//   limits and the libraries decide results, so they are part of the Raft log format.
+// - Once stopped() is set, no Lua code can catch the error.
+// - A long run calls SlicedTask::count_work(), so it never holds the event loop.
+#pragma once
+
+#include <cstddef>
+#include <cstdint>
+#include <expected>
+#include <lua.hpp>
+#include <memory>
+#include <string>
+#include <unordered_map>
+
+#include "core/util/random.h"
+#include "net/script/lua_arena.h"
+
+namespace capstan::net::script {
+
+class RedisCalls;
+
+class LuaSandbox {
+ public:
+  struct Return {
+    void operator()(LuaSandbox* sandbox) const;
+  };
+  // Takes an idle sandbox of this thread. Several groups can each have a suspended script.
+  static std::unique_ptr<LuaSandbox, Return> borrow();
+  static LuaSandbox& of(lua_State* lua);
+
+  // Starts a run, with the script as the only value on the stack. The error is the compiler's.
+  std::expected<lua_State*, std::string> load(ByteView source);
+  // lua_pcall() with a handler that notes error_line(). Returns false after an error.
+  bool protected_call(int arguments, int results);
+  int error_line() const { return run_.error_line; }
+
+  // One step is about one instruction. This raises a Lua error at a limit.
+  void charge(std::uint64_t steps);
+  // Raises an error that ends the run. `refusal` is a constant.
+  int stop(const char* refusal);
+  const char* stopped() const { return run_.stopped; }
+  std::size_t work_units() const { return run_.units; }
+  void push_text(ByteView text);
+  // Lets a C module finish, because it would leak its own memory if an allocation failed.
+  void allow_overdraft(bool allowed) { run_.overdraft = allowed; }
+
+  Rng random{0};                // for math.random
+  RedisCalls* redis = nullptr;  // of the current run
+
+ private:
+  struct Run {
+    std::uint64_t steps = 0, unpaced = 0;
+    std::size_t units = 0, longest_text = 0, largest_block = 0;
+    const char* stopped = nullptr;
+    int error_line = 0;
+    bool overdraft = false;
+  };
+  struct Compiled {
+    std::string source, image;
+    Run run;
+  };
+
+  LuaSandbox();
+  static void* allocate(void* self, void* block, std::size_t before, std::size_t after);
+  static void count_instructions(lua_State* lua, lua_Debug* frame);
+  static int note_error(lua_State* lua);
+  void note_size(std::size_t& largest, std::size_t bytes);
+  std::uint64_t worst_instruction() const;
+  void set_hook();
+  std::expected<Compiled, std::string> compile(ByteView source);
+
+  LuaArena arena_;
+  Run run_;
+  lua_State* lua_ = nullptr;
+  std::string empty_image_;
+  std::unordered_map<std::uint64_t, Compiled> cache_;  // by the hash of the source
+  std::size_t cached_bytes_ = 0;
+};
+
+// Like luaL_checklstring().
+ByteView check_text(lua_State* lua, int index);
+// An argument that C converts to an int. Outside its range, that conversion depends on the CPU.
+int check_small_integer(lua_State* lua, int index, int absent = 0);
+
+// Each adds to the globals.
+void open_standard_library(lua_State* lua);  // lua_library.cc
+void open_math(lua_State* lua);              // lua_math.cc
+void open_patterns(lua_State* lua);          // lua_patterns.cc
+void open_codecs(lua_State* lua);            // lua_codecs.cc
+void open_redis(lua_State* lua);             // redis_table.cc
+
+}  // namespace capstan::net::script

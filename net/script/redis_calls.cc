@@ -1,0 +1,92 @@
+#include "net/script/redis_calls.h"
+
+#include <variant>
+
+#include "net/resp/resp_channels.h"
+#include "net/resp/resp_scan.h"
+#include "net/resp/resp_sets.h"
+#include "net/resp/resp_streams.h"
+
+namespace capstan::net::script {
+
+ByteView RedisCalls::run(const RespArgs& args) {
+  reply_.clear();
+  RespWriter out(reply_, protocol);
+  dispatch(args, out);
+  return reply_;
+}
+
+std::optional<bool> RedisCalls::is_permitted(const RespArgs& args) const {
+  const RespCommand* command = args.empty() ? nullptr : find_resp_command(args[0]);
+  if (command == nullptr || !command->fits(args.size())) return std::nullopt;
+  if (command->name == "publish") return !host_.publish_error(args[1]);
+  if (command->plan == nullptr)
+    return command->first_key == 0 ? true : is_permitted({"get", args[1]});
+  Planned plan = command->plan(args);
+  return plan ? std::optional(!host_.permission_error(std::move(plan->ask))) : std::nullopt;
+}
+
+void RedisCalls::dispatch(const RespArgs& args, RespWriter& out) {
+  if (args.empty()) {
+    return out.error("ERR Please specify at least one argument for this redis lib call");
+  }
+  const RespCommand* command = find_resp_command(args[0]);
+  if (command == nullptr) return out.error("ERR Unknown Redis command called from script");
+  if (!command->fits(args.size())) {
+    return out.error("ERR Wrong number of args calling Redis command from script");
+  }
+  if (command->plan != nullptr) return run_plan(*command, args, out);
+  const std::string_view name = command->name;
+  if (name.ends_with("scan")) return scan(args, name == "scan" ? '\0' : name[0], out);
+  if (name == "publish") return publish(args, out);
+  if (name == "ping" && args.size() == 1) return out.simple("PONG");
+  if (name == "ping" || name == "echo") return out.bulk(args[1]);
+  if (name == "select" && args[1] == "0") return out.simple("OK");
+  if (name != "time") return out.error("ERR This Redis command is not allowed from script");
+  out.array(2);
+  out.bulk(std::to_string(host_.now() / kSecond));
+  out.bulk(std::to_string(host_.now() % kSecond));
+}
+
+void RedisCalls::run_plan(const RespCommand& command, const RespArgs& args, RespWriter& out) {
+  Planned plan = command.plan(args);
+  if (!plan) return out.error(plan.error());
+  if (command.plan == plan_random) {
+    std::get<DataRequest>(plan->ask.success.front().op).args[2] = std::to_string(seeds_.next() / 2);
+  } else if (command.plan == plan_stream_report) {
+    std::get<DataRequest>(plan->ask.success.front().op).args.back() =
+        std::to_string(host_.now() / kMillisecond);
+  }
+  auto result = host_.call(std::move(plan->ask));
+  result ? plan->say(out, *result) : out.error(result.error());
+}
+
+void RedisCalls::scan(const RespArgs& args, char type, RespWriter& out) {
+  auto question = ask_to_scan(args, type, cursors_);
+  if (!question) return out.error(question.error());
+  auto result = host_.call(std::get<TxnRequest>(std::move(question->body)));
+  if (!result) return out.error(result.error());
+  Reply reply = succeeded(*std::move(result));
+  question->say(out, reply);
+}
+
+// The number of receivers differs between members, so the script gets 0.
+void RedisCalls::publish(const RespArgs& args, RespWriter& out) {
+  constexpr std::size_t kBytesMax = std::size_t{1} << 20;
+  const ByteView channel = args[1], payload = args[2];
+  if (channel.size() > kChannelNameBytesMax || is_notification_channel(channel) ||
+      is_sentinel_channel(channel)) {
+    return out.error("ERR refused: the channel name is reserved or too long");
+  }
+  if (const auto error = host_.publish_error(channel)) return out.error(*error);
+  message_bytes_ += kRowCost + channel.size() + payload.size();
+  if (message_bytes_ > kBytesMax) {
+    return host_.abort(Reason::kLimitExceeded,
+                       "refused: the script publishes more than the limit of 1 MiB. Not applied.");
+  }
+  messages_.push_back({std::string(channel)});
+  messages_.push_back({std::string(payload)});
+  out.number(0);
+}
+
+}  // namespace capstan::net::script

@@ -1,0 +1,77 @@
+"""Scripts for lua_test.py, one per line. KEYS are k and h, and ARGV are 7 and text."""
+
+# Redis 7.0 gives the expected replies.
+COMMON = r"""
+return {1, 2.9, -2.9, 'a', true, false, {ok='fine'}, {err='MY error'}, {{}}, nil, 3}
+return {KEYS, ARGV, {double=1.5}, {map={a=1}}, {set={a=true}}, type}
+return {redis.status_reply('a\nb'), redis.error_reply('X y'), redis.error_reply('y')}
+return {redis.call('set', KEYS[1], 0.1), redis.call('get', KEYS[1]), redis.call('get', 'none')}
+redis.call('set', 'k', 2^53) return {redis.call('get', 'k'), redis.call('incrby', 'k', ARGV[1])}
+redis.call('hset', 'h', 'f', 'v') return {redis.pcall('get', 'h'), redis.call('hscan', 'h', 0)}
+return {pcall(redis.call, 'incr', 'h')}
+redis.call('set', 'k', 'kept') redis.call('incr', 'h')
+return {redis.call('get', 'k'), redis.call('type', 'h'), redis.call('mget', 'k', 'h', 'none')}
+redis.setresp(3) return {redis.call('hgetall', 'h'), true, false, redis.call('get', 'none')}
+redis.setresp(3) redis.call('zadd', 'z', 1.5, 'm') return redis.call('zscore', 'z', 'm')
+redis.setresp(3) redis.call('sadd', 's', 'm') return redis.call('smembers', 's')
+return {redis.call('zrange', 'z', 0, -1, 'withscores'), redis.call('lpop', 'none', 2)}
+return {redis.call('spop', 's'), redis.call('ping'), #redis.call('time'), redis.call('ttl', 'k')}
+return {redis.pcall('nothing'), redis.pcall('get'), redis.pcall(), redis.pcall('get', {})}
+return {redis.pcall('multi'), redis.pcall('eval', 'return 1', 0), redis.call('publish', 'c', 'm')}
+return {redis.sha1hex(''), redis.replicate_commands(), redis.LOG_WARNING, redis.REPL_ALL}
+error('boom')
+error({err='MINE boom'})
+return missing
+created = 1
+return 1 +
+return {pcall(error, {1}), xpcall(function() error('a', 0) end, function(e) return e .. 'b' end)}
+return {7 % 3, -7 % 3, 7 % -3, '7' % '4', 2 * 7 % 4 * 3, 17 % 10 % 4, 7 % (5 % 3), 7%.5, 9.%2}
+return {2 ^ 10, -2 ^ 2, 2 ^ 3 ^ 2, 8 * 2 ^ -2, 3 ^ 2 % 5, 20 % 3 ^ 2, '%^', [=[%]]^]=]} --[[%]] --^
+return {'\'%', "\\" .. 5 % 3, tostring(5.5 % 2), tostring(2 ^ 0.5), tostring(1 / 0)}
+return {math.floor(-1.5), math.max(1, 5), math.pow(2, 8), math.log10(1000), math.fmod(-7, 3)}
+return string.format('%5d|%-3s|%.2f|%x|%q|%c|%%|%g', 12, 'a', 1 / 3, 255, 'a"', 65, 1e20)
+return {('abc'):upper(), ('abc'):sub(-2), ('ab'):rep(2), ('abc'):reverse(), ('abc'):byte(1, -1)}
+local t = {3, 1, 2} table.sort(t) table.insert(t, 1, 9) table.remove(t, 2) return t
+local t = {'a', 'c', 2} table.sort(t, function(a, b) return a .. '' > b .. '' end) return t
+return {table.concat({1, 'a', 3}, ', ', 2), table.maxn({[9]=1}), select('#', 1, 2), select(-1, 4)}
+local s = 0 for i, v in ipairs({5, 6, nil, 7}) do s = s + i * v end return {s, unpack({1, 2}, 2)}
+return {tonumber('ff', 16), tonumber('1e2'), setmetatable({}, {__index=function() return 4 end}).x}
+return {('a b'):gsub('%w', {a='x'}), ('a b'):gsub('%w', string.upper, 1), ('a.b'):find('.', 1, 1)}
+return {bit.band(12, 10), bit.lshift(1, 31), bit.tohex(255), bit.tohex(255, -2), bit.bxor(5, 3)}
+return {cjson.encode({1, 'a/"', {b=true}, cjson.null, 0.1, {}}), cjson.decode('[1,"\\u00e9",[]]')}
+return {cjson.decode('[null]')[1] == cjson.null, (pcall(cjson.decode, '{')), (pcall(cjson.encode))}
+local t = {} t[1] = t return {(pcall(cjson.encode, t)), cmsgpack.pack(t)}
+return cmsgpack.pack(0, -33, 256, 2^32, -2^40, 0.5, 0.1, true, nil, ('x'):rep(40), {}, {a={1}})
+return {cmsgpack.unpack(cmsgpack.pack({1, {2, 'a'}, {}}, 'b')), cmsgpack.unpack('\129\161a\5').a}
+return {{cmsgpack.unpack_one('\1\2')}, {cmsgpack.unpack_limit('\1\2\3', 2, 1)}}
+return {(pcall(cmsgpack.unpack, '\147\1')), (pcall(cmsgpack.unpack, '\193'))}
+""".strip().splitlines() + [
+    "#!lua flags=no-writes\nreturn redis.call('del', 'k')", "#!lua\n\nerror('x')", "#!js\n",
+    "#!lua flags=other\n"]
+
+# The limit that each script exceeds.
+EXCESSIVE = [line.split(": ", 1) for line in r"""
+instructions: while true do pcall(function() while true do end end) end
+instructions: return ('a'):rep(60):find(('a*'):rep(20) .. 'b')
+instructions: return (''):rep(1e9)
+instructions: local a = ('x'):rep(4e6) for i = 1, 1e6 do end
+memory: local t = {} xpcall(function() while true do t = {t, t, t, t} end end, type)
+memory: local s = 'x' while true do s = s .. s .. s .. s end
+call depth: local function f() return 1 + f() end pcall(f)
+call depth: local function f() ('a'):gsub('a', f) end f()
+2 MiB: local t = {} for i = 1, 60 do t = {t, t} end return cjson.encode(t)
+2 MiB: local t = {} for i = 1, 15 do t = {t, t, t, t, t} end return cmsgpack.pack(t)
+reply limit: local t = {} t[1] = t return t
+1 MiB: while true do redis.call('publish', 'c', 'm') end
+""".strip().splitlines()]
+
+# Its result would differ between processes, CPUs or C libraries in plain Lua.
+VARIABLE = """
+local objects, out = {}, {}
+for i = 1, 12 do objects[i % 2 == 0 and {} or function() return i end] = i end
+for _, i in pairs(objects) do out[#out + 1] = i end
+math.randomseed(1)
+return table.concat(out, ' ') .. '|' .. tostring({}) .. '|' .. 0 / 0 .. -(0 / 0) .. '|' ..
+  string.format('%f %.17g %.17g %.17g', 0 / 0, 1.1 ^ 0.3, math.sin(1e22), 1e17 % 0.7) .. '|' ..
+  math.random(1e9)
+"""

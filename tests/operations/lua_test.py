@@ -1,0 +1,237 @@
+"""Lua scripts: replies as in Redis 7.0, isolation, limits, determinism, keyspaces and users."""
+
+import hashlib
+import random
+import time
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import closing, contextmanager
+
+from cluster import (AP_IN_CP, CP_IN_AP, DEFAULT_AP, DEFAULT_CP, PLACEMENTS, Cluster, assert_equal,
+                     cluster_case, eventually_equal, main, node_case, wait_until)
+from lua_samples import COMMON, EXCESSIVE, VARIABLE
+from resp_wire import Connection, redis_server
+
+SET = "return redis.call('set', ARGV[1], 'v')"
+GET = "return redis.call('get', ARGV[1])"
+
+
+def evaluate(node, script, keys=(), *arguments, name="EVAL", **connect):
+    return node.redis(name, script, len(keys), *keys, *arguments, check=False, **connect)
+
+
+def assert_error(reply, text):
+    assert isinstance(reply, Exception) and text in str(reply), reply
+
+
+def allow_writes(cluster, placement):
+    if placement.mode == "cp":
+        return
+    where = placement.prefix if placement.is_keyspace else "--default"
+    cluster.nodes[0].cli("keyspace", "set", where, "--scripts=write")
+    for node in cluster.nodes:
+        wait_until(lambda: "'scripts': 'write'" in str(node.api("keyspaces")), "the setting")
+
+
+@contextmanager
+def comparing(node):
+    """Yields a function that sends a command to both servers, and fails at the end."""
+    differences = []
+    with redis_server() as port, closing(Connection(port)) as redis, \
+            closing(Connection(node.port)) as capstan:
+        def send(*words):
+            ours, theirs = (each.call(*(str(word).encode() for word in words))
+                            for each in (capstan, redis))
+            if ours != theirs and words[0] != "HELLO":
+                differences.append(f"{words}\n  Capstan: {ours}\n  Redis:   {theirs}")
+        yield send
+    assert not differences, "\n".join(["", *differences[:15]])
+
+
+@cluster_case([DEFAULT_CP, DEFAULT_AP], size=1)
+def replies_equal_those_of_redis(cluster, placement):
+    allow_writes(cluster, placement)
+    digest = hashlib.sha1(SET.encode()).hexdigest()
+    with comparing(cluster.nodes[0]) as send:
+        for protocol in (2, 3):
+            send("HELLO", protocol)
+            for script in COMMON:
+                send("EVAL", script, 2, "k", "h", 7, "text")
+            for words in [
+                    ("EVALSHA", digest, 0, "k"), ("SCRIPT", "LOAD", SET), ("SCRIPT", "LOAD", "("),
+                    ("SCRIPT", "EXISTS", digest, "0"), ("EVALSHA_RO", digest, 0, "k"), ("MULTI",),
+                    ("EVALSHA", digest.upper(), 0, "k"), ("EVAL_RO", GET, 1, "", "k"),
+                    ("EVAL", GET, 1), ("EXEC",), ("EVAL", GET, -1), ("EVAL", GET, "x"),
+                    ("SCRIPT", "KILL"), ("SCRIPT", "FLUSH"), ("SCRIPT", "EXISTS", digest)]:
+                send(*words)
+
+
+@node_case(on="cp")
+def random_patterns_match_as_in_redis(node):
+    script = """local s, p, all = ARGV[1], ARGV[2], {}
+        for a, b in s:gmatch(p) do all[#all + 1] = {a, b} end
+        return {all, {s:find(p, ARGV[3])}, {s:match(p)}, {s:gsub(p, '<%0%%%1>')}}"""
+    rng = random.Random(1)
+
+    def sequence(depth):
+        classes = "a b . %a %d %S %( [ab] [^a] []a-c] [%d-] %p".split()
+        return "".join(rng.choice([
+            *[rng.choice(classes) + rng.choice(["", "", *"*+-?"])] * 6, "()", "%b()", "%f[%w]",
+            f"({sequence(depth - 1)})" if depth else "b"]) for _ in range(rng.randint(0, 3)))
+
+    with comparing(node) as send:
+        for _ in range(3000):
+            pattern = rng.choice(["{}", "{}", "^{}", "{}$", "(.){}%1"]).format(sequence(1))
+            subject = "".join(rng.choices("aaabb1 ()-]", k=rng.randint(0, 8)))
+            send("EVAL_RO", script, 0, subject, pattern, rng.randint(-9, 9))
+
+
+@node_case(on="cp")
+def a_script_reaches_nothing_outside_its_run(node):
+    for name in ("os io package debug require load loadstring loadfile dofile getfenv setfenv "
+                 "newproxy coroutine collectgarbage gcinfo print").split():
+        assert_error(evaluate(node, f"return {name}"), "nonexistent global")
+    assert_equal(evaluate(node, "return type(string.dump)"), "nil")
+    assert_error(evaluate(node, "\x1bLuaQ"), "bytecode")
+    script = """local seen = {type(rawget(_G, 'x')), type(string.x), type(cjson.encode)}
+        rawset(_G, 'x', 1) getmetatable('').__index.x = 1 cjson.encode = 1 return seen"""
+    for source in (script, script, script + " "):
+        assert_equal(evaluate(node, source), ["nil", "nil", "function"])
+
+
+@cluster_case([DEFAULT_CP, DEFAULT_AP], size=1)
+def a_script_over_a_limit_applies_nothing(cluster, placement):
+    node, = cluster.nodes
+    allow_writes(cluster, placement)
+    for limit, script in EXCESSIVE:
+        assert_error(evaluate(node, "redis.call('incr', KEYS[1]) " + script, ["k"]), limit)
+    assert_equal(node.redis("INCR", "k"), 1)
+    cluster.crash_and_restart()
+    eventually_equal(lambda: node.redis("GET", "k"), "1")
+
+
+@cluster_case(on="cp", flags=["--heartbeat-interval=100", "--election-timeout=1000"])
+def long_scripts_cause_no_election(cluster):
+    leader = cluster.leader()
+    term = leader.status()["term"]
+    leader.pipeline([("EVAL", "for i = 1, 1e5 do end", 0)] * 1500, check=False)
+    leader.pipeline([("EVAL", script, 0) for _, script in EXCESSIVE[:2]], check=False)
+    for node in cluster.nodes:
+        wait_until(lambda: node.redis("SET", "k", "v"), "the scripts to end")
+        assert_equal(node.status()["term"], term)
+
+
+@cluster_case(on="cp")
+def every_member_and_every_replay_get_the_same_result(cluster):
+    """The recorded text is part of the log format. A change needs a new cluster version."""
+    recorded = ("9 5 4 7 3 6 1 8 11 2 10 12|table: 0x0000a710|nannan|"
+                "nan 1.0290057594210951 -0.85220084976718879 0|767521791")
+    n1, n2, _ = cluster.nodes
+    assert_equal(evaluate(n2, VARIABLE, name="EVAL_RO"), recorded)
+    n1.redis("SADD", "set", *range(1000))
+    script = f"""local seconds, micros = unpack(redis.call('time'))
+        local text = seconds .. ' ' .. micros .. math.random() .. redis.call('spop', 'set') ..
+          redis.call('sscan', 'set', 0)[1] .. (function() {VARIABLE} end)()
+        redis.call('rpush', 'results', text) return text"""
+    results = [evaluate(node, script) for node in cluster.nodes]
+    assert len(set(results)) == 3 and abs(int(results[0].split()[0]) - time.time()) < 60, results
+    read = [("CAPSTAN", "CONSISTENCY", "read=local"), ("LRANGE", "results", 0, -1)]
+    for node in cluster.nodes:
+        eventually_equal(lambda: node.pipeline(read)[1], results)
+    cluster.kill()
+    with Cluster("cp", size=1, start=False) as restored:
+        restored.run("restore-backup", f"--from-data-dir={n1.data}",
+                     *restored.nodes[0].serve_flags())
+        restored.start()
+        cluster.start()
+        for node in restored.nodes + cluster.nodes:
+            eventually_equal(lambda: node.pipeline(read)[1], results)
+
+
+@cluster_case([DEFAULT_CP, CP_IN_AP])
+def concurrent_scripts_are_atomic_and_publish_once(cluster, placement):
+    script = """local n = (redis.call('get', KEYS[1]) or 0) + 1
+        redis.call('set', KEYS[1], n, 'px', 600000) redis.call('publish', 'done', n) return n"""
+    key, subscriber = placement.prefix + "n", cluster.nodes[0].connect()
+    subscriber.send_command("SUBSCRIBE", "done")
+    subscriber.read_response()
+    with ThreadPoolExecutor() as pool:
+        replies = pool.map(lambda node: node.pipeline([("EVAL", script, 1, key)] * 50),
+                           cluster.nodes)
+    assert_equal(sorted(sum(replies, [])), list(range(1, 151)))
+    assert_equal(sorted(int(subscriber.read_response()[2]) for _ in range(150)),
+                 list(range(1, 151)))
+    assert 500_000 < cluster.nodes[1].redis("PTTL", key) < 602_000
+    subscriber.disconnect()
+
+
+@cluster_case([DEFAULT_AP, AP_IN_CP])
+def ap_scripts_write_only_after_the_keyspace_opts_in(cluster, placement):
+    n1, n2, _ = cluster.nodes
+    key = placement.prefix + "k"
+    assert_equal(evaluate(n1, GET, [key], key), None)
+    for advice in ("--scripts=write", "locks and unique IDs are unsafe"):
+        assert_error(evaluate(n1, SET, [key], key), advice)
+    allow_writes(cluster, placement)
+    add = "redis.call('incr', KEYS[1]) redis.call('hincrby', KEYS[1] .. 'h', 'f', 2) "
+    assert_error(evaluate(n1, add + "redis.pcall('setnx', KEYS[1], 1)", [key]), "requires CP mode")
+    cluster.partition(n1)
+    assert_equal([evaluate(node, add, [key]) for node in (n1, n2)], [None, None])
+    cluster.crash_and_restart()
+    for node in cluster.nodes:
+        eventually_equal(lambda: node.pipeline([("GET", key), ("HGET", key + "h", "f")]),
+                         ["2", "4"])
+    where = placement.prefix if placement.is_keyspace else "--default"
+    for mode in ("cp", "ap"):
+        wait_until(lambda: n1.cli("switch-mode", where, f"--mode={mode}"), "the switch")
+        eventually_equal(lambda: evaluate(n1, SET, [key], key), "OK")
+    n1.cli("keyspace", "set", where, "--scripts=read")
+    assert_error(evaluate(n1, SET, [key], key), "--scripts=write")
+
+
+@cluster_case(PLACEMENTS, all_placements=True, size=1, auth=True)
+def a_script_keeps_to_its_keyspace_and_its_permissions(cluster, placement):
+    node, prefix = cluster.nodes[0], placement.prefix
+    allow_writes(cluster, placement)
+    own, user = prefix + "own/k", {"login": ("user", "user")}
+    for other in set(cluster.placements) - {placement}:
+        reply = evaluate(node, "redis.call('set', KEYS[1], 1) " + GET, [own], other.prefix + "k")
+        assert_error(reply, "must stay in the keyspace")
+    assert_error(evaluate(node, "return redis.call('keys', '*')", [own]), "must stay")
+    assert_equal(evaluate(node, "return redis.call('keys', ARGV[1])", [own], prefix + "*"), [])
+    node.api("user_add", user="user", password="user")
+    node.api("role_add", role="user")
+    node.api("user_grant", user="user", role="user")
+    node.api("role_grant", role="user", access="readwrite", key=prefix + "own/",
+             end=prefix + "own0")
+    assert_equal(evaluate(node, SET, [own], prefix + "secret"), "OK")
+    assert_equal(evaluate(node, SET, [own], own, **user), "OK")
+    for name, script in [("EVAL", SET), ("EVAL", GET), ("EVAL_RO", GET)]:
+        assert_error(evaluate(node, script, [own], prefix + "secret", name=name, **user), "NOPERM")
+    check = "return {redis.acl_check_cmd('get', KEYS[1]), redis.acl_check_cmd('get', 'secret')}"
+    assert_equal(evaluate(node, check, [own], **user), [1, None])
+    undeclared = str(evaluate(node, SET, [own], own + "2", **user))
+    assert undeclared.startswith("NOPERM" if placement == CP_IN_AP else "OK"), undeclared
+    digest = node.redis("SCRIPT", "LOAD", "return 1")
+    assert_error(evaluate(node, digest, name="EVALSHA", login=False), "NOAUTH")
+
+
+@node_case(on="cp")
+def a_script_sees_neither_expired_keys_nor_forbidden_types(node):
+    for name in ("EVAL", "EVAL_RO") * 5:
+        node.redis("SET", "brief", "v", "PX", 5)
+        time.sleep(0.01)
+        assert_equal(evaluate(node, GET, [], "brief", name=name), None)
+    node.cli("keyspace", "create", "typed/", "--mode=cp", "--types=stream")
+    assert_error(evaluate(node, SET, ["typed/k"], "typed/k"), "accepts only stream")
+
+
+@node_case(on="cp", flags=["--max-cluster-version=2"])
+def scripts_and_streams_need_cluster_version_3(node):
+    assert_error(evaluate(node, "return 1"), "cluster version 3")
+    assert_error(node.redis("XADD", "s", "*", "f", "v", check=False), "cluster version 3")
+    for flag in ("--scripts=write", "--types=stream"):
+        refused = node.cli("keyspace", "create", "k/", "--mode=cp", flag, check=False)
+        assert "cluster version 3" in refused.stderr, refused
+
+
+main()
