@@ -224,8 +224,8 @@ DataResult xautoclaim(DataStore& store, const Args& args) {
       claim.ids_only = true;
       continue;
     }
-    if (!data::is(args[i], "count") || ++i == args.size()) return bad_syntax();
-    count = count_or_all(args[i]);
+    if (!data::is(args[i], "count") || i + 1 == args.size()) return bad_syntax();
+    count = count_or_all(args[++i]);
     if (count > INT64_MAX / kIdBytes) return data::error("ERR COUNT must be > 0");
   }
   if (!stream.usable()) return data::wrong_type();
