@@ -143,6 +143,7 @@ for list; do
         unavailable prometheus-redis-exporter
       ;;
     apps)
+      install_npm_modules tests/apps/redis build/redis-apps || unavailable 'the Redis libraries'
       download build/etcd35 fetch_etcd35 || unavailable 'etcd 3.5 from Debian 13'
       download build/patroni fetch_patroni || unavailable 'Patroni and PostgreSQL'
       if [ -e build/kubernetes ] || command -v micromamba >/dev/null; then
