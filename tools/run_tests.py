@@ -10,7 +10,7 @@ tiers:
   thread       multithreaded code under ThreadSanitizer
   fuzz         fuzzers for the decoders
   deploy       validation of deploy/ with docker-compose and kube-apiserver
-  apps         kube-apiserver and Patroni on real clusters; needs micromamba
+  apps         kube-apiserver, Patroni and Redis libraries; needs micromamba
   release      functional, long and bugs
   all          everything except apps
 
