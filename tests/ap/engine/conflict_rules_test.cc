@@ -1,4 +1,4 @@
-// Executes the table of conflict rules in docs/consistency.md.
+// Executes the table of conflict rules in conflict_rules.md.
 #include <doctest/doctest.h>
 
 #include <algorithm>
@@ -21,7 +21,7 @@ struct ConflictRule {
 };
 
 std::vector<ConflictRule> documented_rules() {
-  std::ifstream page(capstan::test::source_dir() + "/docs/consistency.md");
+  std::ifstream page(capstan::test::source_dir() + "/tests/ap/engine/conflict_rules.md");
   std::string line;
   while (std::getline(page, line) && !line.starts_with("| Type | Before | A | B |")) continue;
   std::getline(page, line);

@@ -1,4 +1,4 @@
-// Float counters, and integer counters beyond 64 bits. docs/consistency.md has the pairwise rules.
+// Float counters, and integer counters beyond 64 bits. conflict_rules.md has the pairwise rules.
 #include <doctest/doctest.h>
 
 #include <cstddef>
