@@ -22,11 +22,14 @@ CAPSTAN_NODE_MUTANT(cp_session_ignored);         // a CP read does not wait for 
 CAPSTAN_NODE_MUTANT(token_not_advanced);         // a reply returns the token of its request
 CAPSTAN_NODE_MUTANT(default_fence_ignored);      // the founding group serves reads behind a fence
 CAPSTAN_NODE_MUTANT(founding_rows_kept);         // it keeps the keys that have switched to CP mode
+CAPSTAN_NODE_MUTANT(request_ids_move_late);      // a retry right after a switch applies again
+CAPSTAN_NODE_MUTANT(version_store_not_retried);  // a failed write of the cluster version is final
 
 // Orphans and misrouted writes
 CAPSTAN_NODE_MUTANT(orphan_ttl_dropped);      // an excluded member does not report its TTLs
 CAPSTAN_NODE_MUTANT(orphan_delete_dropped);   // nor its delete of another member's orphan
 CAPSTAN_NODE_MUTANT(orphan_persist_dropped);  // nor its removal of that orphan's TTL
+CAPSTAN_NODE_MUTANT(orphan_ttl_unlisted);     // a TTL that cannot be merged is discarded
 CAPSTAN_NODE_MUTANT(orphan_also_misrouted);   // an orphan also enters the conflict log
 CAPSTAN_NODE_MUTANT(misrouted_hidden);        // misrouted writes stay in their store
 CAPSTAN_NODE_MUTANT(misrouted_while_moving);  // rows are evicted before their keyspace has them

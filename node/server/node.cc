@@ -15,6 +15,7 @@
 #include "node/admin/overview.h"
 #include "node/config/exit_codes.h"
 #include "node/config/listener_config.h"
+#include "node/machine/version_recorder.h"
 #include "node/server/client_service.h"
 #include "node/server/descriptor_budget.h"
 #include "node/server/entropy.h"
@@ -109,7 +110,8 @@ struct Node::Parts final : net::TurnUser, net::AdminHandler {
   ExitHandler on_exit;
   Now started;
   std::size_t clients_max = 0;
-  Micros next_version_store = 0, next_switch_store = 0;  // monotonic
+  VersionRecorder version_recorder;
+  Micros next_switch_store = 0;  // monotonic
 };
 
 Node::Node(std::unique_ptr<Parts> parts) : parts_(std::move(parts)) {}
@@ -156,19 +158,12 @@ void Node::Parts::maintain_stores() {
     std::exchange(on_exit, nullptr)(removed ? kExitDone : kExitUsage,
                                     lifecycle.refusal().value_or(Refusal()).detail);
   }
-  if (loop.now().monotonic >= next_version_store) store_cluster_version(machine->versions().active);
+  store_cluster_version(machine->versions().active);
 }
 
-// The stored version keeps an older binary from opening the directory. A node with a full disk
-// must still follow the cluster, so a failure is retried.
 void Node::Parts::store_cluster_version(ClusterVersion version) {
-  if (stores.identity().cluster_version >= version) return;
-  Identity identity = stores.identity();
-  identity.cluster_version = version;
-  if (const Status stored = stores.store_identity(identity); !stored) {
-    trace(Level::kError, "cluster_version_not_stored", stored.error().context);
-    next_version_store = net::Loop::clock().monotonic + 5 * kSecond;
-  }
+  version_recorder.update(stores.identity(), version, loop.now().monotonic,
+                          [this](const Identity& newer) { return stores.store_identity(newer); });
 }
 
 void Node::Parts::store_default_switch() {

@@ -188,7 +188,15 @@ void Faults::heal() {
   // A disk that needs 500 ms for 512 bytes is a fault too. No copy would finish under load.
   constexpr Micros kSlowDisksEnd = 3 * kSecond;
   world_.after(kSlowDisksEnd, [this] {
-    for (auto& node : nodes_) node->speed_up_disk();
+    for (auto& node : nodes_) {
+      node->speed_up_disk();
+      // An AP majority can found a cluster without a member of an older release. The handshake
+      // then tells the operator to upgrade that member.
+      if (!node->running() || node->stopping() || !node->binary_is_too_old()) continue;
+      counters_.add("refused binary upgraded");
+      node->crash(false);
+      node->start();
+    }
   });
   while (!cuts_.empty()) lift(cuts_.begin()->first);
   for (auto& node : nodes_) {

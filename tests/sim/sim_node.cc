@@ -219,7 +219,10 @@ void SimNode::set_up_versions(node::MachineConfig& config, const Identity& ident
                        identity.cluster_version};
   }
   self().versions = config.versions;
-  config.on_activation = [this, stored = identity](ClusterVersion version) mutable {
+  identity_ = identity;
+  identity_.cluster_version = config.versions.active;
+  version_recorder_ = {};
+  config.on_activation = [this](ClusterVersion version) {
     counters_.add("cluster version activated");
     const bool first = std::ranges::none_of(
         members_, [&](const SimMember& other) { return other.versions.active >= version; });
@@ -234,10 +237,23 @@ void SimNode::set_up_versions(node::MachineConfig& config, const Identity& ident
       if (founding && !founding->complete && founding->id != 0 && !links_.contains(index)) continue;
       world_.fail("every member supports the cluster version", name() + " ignored " + member.name);
     }
-    stored.cluster_version = version;
-    // Like the server, the node continues if it cannot store the version.
-    if (!store_identity(*fs_->directory(kRoot), stored)) counters_.add("version not stored");
+    store_version();
   };
+}
+
+void SimNode::store_version() {
+  version_recorder_.update(identity_, self().versions.active, world_.now(), [this](Identity newer) {
+    const Status stored = store_identity(*fs_->directory(kRoot), newer);
+    if (stored) identity_ = std::move(newer);
+    if (!stored) counters_.add("version not stored");
+    return stored;
+  });
+}
+
+bool SimNode::binary_is_too_old() const {
+  return std::ranges::any_of(members_, [this](const SimMember& other) {
+    return other.versions.active > self().versions.supported;
+  });
 }
 
 FakeDisk::Host SimNode::disk_host() {
@@ -484,6 +500,7 @@ void SimNode::turn() {
   }
   take_tick();
   machine()->end_turn();
+  store_version();
   in_turn_ = false;
   check_enforced_rules();
   observer_.turned(number());

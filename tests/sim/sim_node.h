@@ -18,6 +18,7 @@
 
 #include "core/storage/identity.h"
 #include "core/storage/memory_base.h"
+#include "node/machine/version_recorder.h"
 #include "sim/fake_disk.h"
 #include "sim/node.h"
 #include "tests/sim/counters.h"
@@ -85,6 +86,7 @@ class SimNode final : public Node {
   bool stopping() const { return stopping_; }
   // AP: what a damaged base had is not all back yet.
   bool refills() const;
+  bool binary_is_too_old() const;  // for the active cluster version
   const SimStores& stores() const { return stores_; }
   SimStores& stores() { return stores_; }
 
@@ -154,6 +156,7 @@ class SimNode final : public Node {
   void tear_down();
   void measure_clock(int peer);
   void set_up_versions(node::MachineConfig& config, const Identity& identity);
+  void store_version();
   WalOptions wal_options(const Identity& identity);
   EngineConfig engine_config(const Identity& identity) const;
   FakeDisk::Host disk_host();
@@ -184,6 +187,8 @@ class SimNode final : public Node {
   Micros slow_by_ = 0, slow_until_ = 0;
 
   // One life.
+  Identity identity_;
+  node::VersionRecorder version_recorder_;
   std::unique_ptr<Directory> wal_directory_;
   std::unique_ptr<FakeDisk> disk_;
   std::map<int, Micros> clock_measured_at_;  // of the connected peers
