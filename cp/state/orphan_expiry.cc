@@ -34,8 +34,9 @@ void erase_meta_rows(Table& table, ByteView from, ByteView to) {
 
 struct ReportedExpiry {
   std::int64_t deadline = 0;
-  bool replaces = false;
+  std::uint8_t flags = 0;
 };
+constexpr std::uint8_t kReplacesTtl = 1, kTtlStaysListed = 2;
 
 // No client's key has a collection of this type.
 std::string reported_expiry_prefix(const std::string& key) {
@@ -47,8 +48,12 @@ std::optional<ReportedExpiry> reported_expiry(const Orphan& orphan) {
   const std::string prefix = reported_expiry_prefix(key_of_row(orphan.name));
   if (!orphan.name.starts_with(prefix)) return std::nullopt;
   Reader in(ByteView(orphan.name).substr(prefix.size()));
-  const ReportedExpiry expiry{static_cast<std::int64_t>(in.u64_be()), in.u8() != 0};
+  const ReportedExpiry expiry{static_cast<std::int64_t>(in.u64_be()), in.u8()};
   return in.done() ? std::optional(expiry) : std::nullopt;
+}
+
+bool stays_listed_if_skipped(const Orphan& orphan) {
+  return (reported_expiry(orphan).value_or(ReportedExpiry()).flags & kTtlStaysListed) != 0;
 }
 
 Orphan expiry_row_orphan(MemberId member, const std::string& key, std::int64_t deadline) {
@@ -60,10 +65,11 @@ Orphan expiry_row_orphan(MemberId member, const std::string& key, std::int64_t d
 }  // namespace
 
 Orphan OrphanExpiry::orphan_of(MemberId member, const std::string& key, std::int64_t deadline,
-                               bool replaces) {
+                               bool replaces, bool stays_listed) {
   Orphan orphan{.member = member, .name = reported_expiry_prefix(key)};
   put_u64_be(orphan.name, static_cast<std::uint64_t>(deadline));
-  put_u8(orphan.name, replaces ? 1 : 0);
+  put_u8(orphan.name, static_cast<std::uint8_t>((replaces ? kReplacesTtl : 0) |
+                                                (stays_listed ? kTtlStaysListed : 0)));
   return orphan;
 }
 
@@ -87,6 +93,12 @@ bool OrphanExpiry::changed_since(const std::string& key, Revision revision) cons
   });
 }
 
+// A member that applied an unfinished merge with release 0.2.0 lacks these rows.
+void OrphanExpiry::reported(const KeyspaceRule& rule, const std::vector<Orphan>& orphans) {
+  if (std::ranges::none_of(orphans, stays_listed_if_skipped)) return;
+  erase_meta_rows(mvcc_.table(), merged_prefix(rule.epoch), merged_prefix(next(rule.epoch)));
+}
+
 void OrphanExpiry::before_merge(const KeyspaceRule& rule, const Orphan& orphan, Revision switched) {
   if (orphan.name.empty()) return;
   const std::string key = key_of_row(orphan.name);
@@ -104,12 +116,32 @@ void OrphanExpiry::before_merge(const KeyspaceRule& rule, const Orphan& orphan, 
   }
   if (const std::optional<ReportedExpiry> expiry = reported_expiry(orphan)) {
     touched.deadline = expiry->deadline;
-    if (expiry->replaces && !mvcc_.get_metadata(expiry_name(key))) touched.unchanged = false;
+    const bool replaces = (expiry->flags & kReplacesTtl) != 0;
+    const bool has_ttl = mvcc_.get_metadata(expiry_name(key)).has_value();
+    if (replaces && !has_ttl) touched.unchanged = false;
+    const bool has_effect = has_ttl || expiry->deadline < kNever;
+    if (has_effect && stays_listed_if_skipped(orphan)) touched.listed_if_changed.push_back(orphan);
   }
 }
 
 void OrphanExpiry::not_merged(const Orphan& orphan) {
-  if (!orphan.name.empty()) command_[key_of_row(orphan.name)].unchanged = false;
+  if (orphan.name.empty()) return;
+  Touched& touched = command_[key_of_row(orphan.name)];
+  touched.unchanged = false;
+  std::erase_if(touched.listed_if_changed, [&](const Orphan& other) {
+    return other.name == orphan.name && other.member == orphan.member;
+  });
+}
+
+std::vector<Orphan> OrphanExpiry::take_skipped() {
+  std::vector<Orphan> skipped;
+  for (auto& [key, touched] : command_) {
+    if (touched.unchanged) continue;
+    for (Orphan& orphan : std::exchange(touched.listed_if_changed, {})) {
+      skipped.push_back(std::move(orphan));
+    }
+  }
+  return skipped;
 }
 
 void OrphanExpiry::after_merge(const KeyspaceRule& rule, bool finished) {

@@ -152,6 +152,7 @@ bool OrphanStore::add_report(KeyspaceRule& rule, const KeyspaceStep& step) {
   Counters& state = counters_[ended(rule)];
   if (member == rule.without.end() || step.batch != state.reports) return false;
   ++state.reports;
+  expiry_.reported(rule, step.orphans);
   for (const Orphan& orphan : step.orphans) {
     if (Mutants::on(Mutant::kOrphansDropped)) break;
     const bool outdone =
@@ -279,6 +280,7 @@ std::optional<Refusal> OrphanStore::resolve(const KeyspaceRules& rules, const Ke
       put(rule, orphan, true);
     }
   }
+  for (const Orphan& orphan : expiry_.take_skipped()) put(rule, orphan, true);
   mvcc_.end();
   expiry_.after_merge(rule, list(rule, KeyspaceRequest::Action::kMergeOrphans).empty());
   erase_if_resolved(rule);

@@ -199,13 +199,16 @@ void KeyspaceGroups::end(Group group, Epoch epoch) {
   if (is_founding_group(epoch)) group.engine = own_;
   ap::Engine* engine = group.within ? find(group.within) : group.engine;
   if (engine != nullptr) {
+    // A refused request is routed again at once, so the request IDs move first.
+    engine->rows();  // finishes a running write, which adds its ID
+    if (!mutants::request_ids_move_late) past_ids_.take(engine->request_ids());
     if (!group.within && engine != own_) {
       table_.retire(ap_group(epoch));
       engine->end_waiting({Reason::kWrongEpoch,
                            "refused: the keyspace switched mode or was dropped. Not applied."});
     }
     if (group.change && group.change->carries()) engine->note_changes(false);
-    past_ids_.take(engine->request_ids());
+    if (mutants::request_ids_move_late) past_ids_.take(engine->request_ids());
   }
   if (config_.wants_turn) config_.wants_turn(0);
   if (!group.opens) return;  // somebody had asked, and no more
@@ -414,7 +417,8 @@ void KeyspaceGroups::settle_orphans() {
     const bool tells = over != over_.end() && over->owes_log && !over->opens && has_answered(*over);
     if (tells && over->group.engine != nullptr && over->group.engine->busy()) continue;
     if (tells && orphans->second.tell(rule, over->group.engine,
-                                      earliest_wall(config_.clocks, table_.now()), over->report)) {
+                                      earliest_wall(config_.clocks, table_.now()),
+                                      config_.cluster_version(), over->report)) {
       ++orphan_slices_;
       if (config_.wants_turn) config_.wants_turn(kRests);
     }

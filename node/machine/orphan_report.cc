@@ -19,8 +19,8 @@ namespace capstan::node {
 class OrphanReport::Batch {
  public:
   Batch(const cp::Keyspaces& log, const KeyspaceRule& rule,
-        const ap::LeftOutExpiry::Replicas& replicas, KeyspaceStep& step)
-      : log_(log), rule_(rule), replicas_(replicas), step_(step) {}
+        const ap::LeftOutExpiry::Replicas& replicas, KeyspaceStep& step, ClusterVersion version)
+      : log_(log), rule_(rule), replicas_(replicas), step_(step), version_(version) {}
 
   // `row_bytes`: the size of the next row, which is about what its orphan would add.
   bool has_room(std::size_t row_bytes) {
@@ -100,8 +100,9 @@ class OrphanReport::Batch {
     const bool changed = log_.changed_since_switch(rule_, key);
     // A client has given the key its present TTL, and the excluded member has not touched the TTL.
     if (changed && expiry.outline().empty()) return;
-    Orphan orphan = cp::OrphanExpiry::orphan_of(step_.copy.member, key, expiry.deadline(),
-                                                stored || expiry.others_had_deadline());
+    Orphan orphan = cp::OrphanExpiry::orphan_of(
+        step_.copy.member, key, expiry.deadline(), stored || expiry.others_had_deadline(),
+        version_ >= ClusterVersion::k3 && !mutants::orphan_ttl_unlisted);
     if (changed) step_.gone.push_back(orphan.name);
     add(std::move(orphan));
   }
@@ -121,6 +122,7 @@ class OrphanReport::Batch {
   const KeyspaceRule& rule_;
   const ap::LeftOutExpiry::Replicas replicas_;
   KeyspaceStep& step_;
+  ClusterVersion version_;
   std::size_t rows_ = 0, bytes_ = 0;
   std::string expiry_key_;
   std::optional<ap::LeftOutExpiry> expiry_;  // of expiry_key_
@@ -174,7 +176,7 @@ KeyspaceStep OrphanReport::next(const cp::Keyspaces& log, const KeyspaceRule& ru
   }
   step.copy.vector = vector_;
   const VersionVector cut = cutover_vector(rule);
-  Batch batch(log, rule, {rows, seen, cut, now_ms_}, step);
+  Batch batch(log, rule, {rows, seen, cut, now_ms_}, step, version_);
   // Such a slot can still grow, and is listed as a misrouted write with its whole sum.
   const auto is_misrouted = [&](const CounterSlot& slot) {
     return !vector_.empty() && slot.actor.node != disk && !cut.of(slot.actor) &&

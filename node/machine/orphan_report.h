@@ -15,6 +15,7 @@
 #include "core/api/keyspace.h"
 #include "core/api/request.h"
 #include "core/storage/table.h"
+#include "core/util/cluster_version.h"
 #include "core/util/time.h"
 #include "cp/state/keyspaces.h"
 #include "crdt/version_vector.h"
@@ -30,7 +31,8 @@ VersionVector reported_vector(const cp::Keyspaces& log);
 
 class OrphanReport {
  public:
-  OrphanReport(MemberId self, Micros wall) : self_(self), now_ms_(wall / kMillisecond) {}
+  OrphanReport(MemberId self, Micros wall, ClusterVersion version)
+      : self_(self), now_ms_(wall / kMillisecond), version_(version) {}
 
   // Visits a bounded number of rows. `seen` is the replica's version vector. A step that is not
   // the last and has no outlines need not be logged.
@@ -44,6 +46,7 @@ class OrphanReport {
 
   MemberId self_;
   std::int64_t now_ms_;
+  ClusterVersion version_;
   bool second_pass_ = false;
   std::string next_;    // row
   std::string vector_;  // of the replica when the report began

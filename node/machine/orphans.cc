@@ -8,9 +8,9 @@
 namespace capstan::node {
 
 bool Orphans::tell(const KeyspaceRule& rule, const ap::Engine* copy, Micros wall,
-                   const std::shared_ptr<Completion>& completion) {
+                   ClusterVersion version, const std::shared_ptr<Completion>& completion) {
   if (steps_.waits()) return false;
-  if (steps_.take_refused() || !report_) report_.emplace(self_, wall);
+  if (steps_.take_refused() || !report_) report_.emplace(self_, wall, version);
   const cp::Keyspaces& keyspaces = log_.keyspaces();
   KeyspaceStep step = copy != nullptr ? report_->next(keyspaces, rule, copy->rows(), copy->vector(),
                                                       copy->fingerprint().actor.node)

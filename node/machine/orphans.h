@@ -33,7 +33,7 @@ class Orphans {
 
   // Once a turn, with a rule that names this member as left out. `copy`: of the group that ended;
   // null: there never was one here. True: there is more to do at once.
-  bool tell(const KeyspaceRule& rule, const ap::Engine* copy, Micros wall,
+  bool tell(const KeyspaceRule& rule, const ap::Engine* copy, Micros wall, ClusterVersion version,
             const std::shared_ptr<Completion>& completion);
   // Once a turn, with a rule in CP mode, at the leader.
   void lead(const KeyspaceRule& rule);

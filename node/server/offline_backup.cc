@@ -176,7 +176,8 @@ Status OfflineBackup::add_orphans(cp::StateMachine& machine, const KeyspaceRule&
   replica.recover(is_open ? default_wal_ : recovered_from(**data));
   if (replica.keeps_back()) warn(ended, "was being repaired, so orphans may be missing.");
   const auto now = std::chrono::system_clock::now().time_since_epoch();
-  OrphanReport report(identity_.member, now / std::chrono::microseconds(1));
+  OrphanReport report(identity_.member, now / std::chrono::microseconds(1),
+                      identity_.cluster_version);
   for (bool last = false; !last;) {
     const KeyspaceStep step =
         report.next(machine.keyspaces(), rule, table, replica.vector(), replica.actor().node);

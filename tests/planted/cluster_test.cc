@@ -100,6 +100,12 @@ TEST_CASE("cluster mutants: an orphan is not also a misrouted write") {
                          orphans_meet_misrouted_increments);
 }
 
+TEST_CASE("cluster mutants: a switch preserves orphaned TTLs and request IDs") {
+  check_scenario_catches(node::mutants::orphan_ttl_unlisted, orphaned_persist_meets_inner_keyspace);
+  check_scenario_catches(node::mutants::request_ids_move_late,
+                         [] { return retries_cross_switch(Mode::kCp, "k/"); });
+}
+
 TEST_CASE("cluster mutants: the loss of the only copy raises the alarm") {
   check_scenario_catches(node::mutants::loss_unnoticed, only_copy_is_lost);
   check_scenario_catches(node::mutants::link_proves_disk, only_copy_is_lost);

@@ -3,12 +3,15 @@
 
 #include <doctest/doctest.h>
 
+#include <cstddef>
+#include <memory>
 #include <optional>
 #include <set>
 #include <string>
 #include <variant>
 
 #include "ap/engine/clock_guard.h"
+#include "core/api/reply_gate.h"
 #include "cp/engine/engine.h"
 #include "node/machine/machine.h"
 #include "tests/sim/quiet_cluster.h"
@@ -223,6 +226,74 @@ inline std::string expired_orphan_is_merged(bool serializable) {
   REQUIRE(world.insist(leader, QuietCluster::change(kMergeOrphans, "k/", Mode::kCp)));
   world.cluster.wait(2 * kSecond);
   return world.has_key(leader, "k/a") ? "the key stays" : violation;
+}
+
+// An excluded member removes a TTL. Before the merge, the key passes through an inner AP keyspace.
+inline std::string orphaned_persist_meets_inner_keyspace() {
+  using enum KeyspaceRequest::Action;
+  QuietCluster world(Mode::kCp);
+  REQUIRE(world.insist(0, QuietCluster::change(kCreate, "k/", Mode::kAp)));
+  REQUIRE(world.reaches_mode(0, "k/", Mode::kAp));
+  REQUIRE(world.insist(0, redis_command({"set", "k/inner/a", "v", "px", "900000"})));
+  world.cluster.wait(2 * kSecond);
+  const int leader = world.leader(), writer = (leader + 1) % 3;
+  REQUIRE(leader >= 0);
+  world.cluster.net->drop = [](int, int, const node::PeerMessage& message) {
+    return QuietCluster::carries_ap_writes(message);
+  };
+  REQUIRE(world.insist(writer, redis_command({"persist", "k/inner/a"})));
+  KeyspaceRequest to_cp = QuietCluster::change(kSwitch, "k/", Mode::kCp);
+  to_cp.rule.without = {world.cluster.node(writer).id()};
+  REQUIRE(world.insist(leader, to_cp));
+  world.cluster.wait(4 * kSecond);
+  world.cluster.net->drop = nullptr;
+  for (const auto& [action, mode] : {std::pair{kCreate, Mode::kAp}, {kSwitch, Mode::kCp}}) {
+    REQUIRE(world.insist(leader, QuietCluster::change(action, "k/inner/", mode)));
+    REQUIRE(world.reaches_mode(leader, "k/inner/", mode));
+  }
+  REQUIRE(world.insist(leader, QuietCluster::change(kMergeOrphans, "k/", Mode::kCp)));
+  world.cluster.wait(kSecond);
+  const KeyspacesResult left =
+      world.log(leader)->keyspaces().answer(QuietCluster::change(kOrphans, "k/", Mode::kCp));
+  return left.orphans.size() == 1 ? "" : "the PERSIST is not listed";
+}
+
+// A client repeats an increment with its request ID throughout a switch to CP mode. Each retry
+// waits behind a quorum read of its connection, which gets no votes.
+inline std::string retries_cross_switch(Mode mode, const std::string& prefix) {
+  using enum KeyspaceRequest::Action;
+  struct Connection final : ReplyGate {
+    State admit_reply() override { return State::kOpen; }
+    void add_output(std::ptrdiff_t /*bytes*/) override {}
+  };
+  QuietCluster world(mode);
+  REQUIRE(world.insist(0, QuietCluster::change(kCreate, "k/", Mode::kAp)));
+  REQUIRE(world.reaches_mode(0, "k/", Mode::kAp));
+  world.cluster.wait(2 * kSecond);
+  world.cluster.net->drop = [](int, int, const node::PeerMessage& message) {
+    const auto* gossip = std::get_if<ap::Message>(&message);
+    return gossip != nullptr && std::holds_alternative<ap::QuorumVote>(gossip->body);
+  };
+  const RangeRequest get{.range = {prefix + "n", ""}};
+  Request read = request_of(get), increment = request_of(redis_command({"incr", prefix + "n"}));
+  read.consistency = parse_consistency("quorum").value();
+  increment.request_id = "once";
+  read.caller = increment.caller = kRootUser;
+  SimNode& node = world.cluster.node((world.leader() + 1) % 3);
+  node.submit(Request(increment), [](const Reply&) {});
+  for (Micros delay = 0; delay < kSecond; delay += kMillisecond) {
+    world.cluster.world.after(delay, [&] {
+      read.caller.gate = increment.caller.gate = std::make_shared<Connection>();
+      for (const Request& each : {read, increment}) node.submit(each, [](const Reply&) {});
+    });
+  }
+  const bool exists = node.machine()->rules().find(prefix) != nullptr;
+  REQUIRE(world.insist(0, QuietCluster::change(exists ? kSwitch : kCreate, prefix, Mode::kCp)));
+  REQUIRE(world.reaches_mode(0, prefix, Mode::kCp));
+  world.cluster.wait(10 * kSecond);
+  const Reply reply = world.insist(0, get).value_or(Reply());
+  const std::string& sum = std::get<RangeResult>(reply.body).kvs.at(0).value;
+  return sum == "1" ? "" : "the counter is " + sum;
 }
 
 // A member starts on a copy from before a switch to CP mode. A client writes to the old AP store

@@ -40,6 +40,17 @@ TEST_CASE("keyspaces: no read returns an orphan that expired before its merge") 
   CHECK(expired_orphan_is_merged(true) == "");
 }
 
+TEST_CASE("keyspaces: an orphaned TTL that cannot be merged stays listed") {
+  CHECK(orphaned_persist_meets_inner_keyspace() == "");
+}
+
+TEST_CASE("keyspaces: a request ID is known at every step of a switch") {
+  CHECK(retries_cross_switch(Mode::kCp, "k/") == "");
+  CHECK(retries_cross_switch(Mode::kCp, "k/part/") == "");
+  CHECK(retries_cross_switch(Mode::kAp, "part/") == "");
+  CHECK(retries_cross_switch(Mode::kAp, "") == "");
+}
+
 TEST_CASE("keyspaces: an old copy refuses AP writes as soon as it is detected") {
   CHECK(old_copy_is_detected() == "");
 }
