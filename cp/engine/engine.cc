@@ -482,8 +482,8 @@ void Engine::State::describe(StatusResult& status) const {
   status.durability = ctx.disk.durability();
   status.keys =
       applying && ctx.task.suspended() ? applying->keys : machine.facts().keys + collections(table);
-  if (!ctx.task.suspended()) expiring_keys = data::expiring_keys(table);
-  status.expiring_keys = expiring_keys;
+  // A suspended command may have added expiring keys that `keys` does not count yet.
+  status.expiring_keys = std::min(data::expiring_keys(table), status.keys);
   status.table_bytes = table.bytes();
   status.base_bytes = ctx.base.bytes_used();
   status.base_live_bytes = ctx.base.bytes_live();

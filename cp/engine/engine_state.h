@@ -131,8 +131,7 @@ struct Engine::State {
     std::optional<Applied> result = {};  // of the previous command, until it is answered
   };
   std::optional<Applying> applying;
-  std::uint64_t busy_ticks = 0;             // that the components have missed
-  mutable std::uint64_t expiring_keys = 0;  // as last counted between entries
+  std::uint64_t busy_ticks = 0;  // that the components have missed
 
   // The values at the end of the last turn, to detect a change.
   MemberId last_leader;

@@ -65,6 +65,17 @@ void run_turn(CpCluster& cluster, int member) {
   cluster.engine(member).end_turn();
 }
 
+TEST_CASE("long commands: the status counts the TTLs of earlier commands") {
+  CpCluster cluster(1);
+  cluster.elect();
+  fill(cluster, 1, "sadd s");
+  REQUIRE(run(cluster, 1, "sadd t m ; pexpire t 1000000") == "1 1");
+  const PendingReply reply = cluster.submit(1, transaction("sunionstore copy s"));
+  REQUIRE(cluster.run_until([&] { return cluster.engine(1).is_applying(); }));
+  CHECK(cluster.status(1).expiring_keys == 1);
+  CHECK(numbers(cluster.wait(reply)) == std::to_string(kElements));
+}
+
 TEST_CASE("long commands: no turn does more than a slice of work") {
   CpCluster cluster(1);
   cluster.elect();
