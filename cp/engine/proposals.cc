@@ -155,10 +155,8 @@ void Proposals::forward(bool separate_deletes) {
   bool adding = false;
   const auto flush = [&] {
     if (commands.empty()) return;
-    // A large Forward takes longer, and needless copies of it would delay everything else.
-    const auto mebibytes = static_cast<Micros>(bytes >> 20);
     forwards_[++last_forward_] = {std::exchange(sequences, {}), ctx_.raft.term(),
-                                  ctx_.now.monotonic, (1 + mebibytes) * kResendAfter};
+                                  ctx_.now.monotonic, resend_timeout(bytes)};
     ctx_.send(ctx_.raft.leader(), Forward{ctx_.actor, last_forward_, std::exchange(commands, {})});
     bytes = 0;
   };

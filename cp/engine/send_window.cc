@@ -59,8 +59,9 @@ void SendWindow::adapt(std::size_t bytes, Micros round_trip, bool window_used) {
 
 void SendWindow::check_timeout() {
   constexpr Micros kBackoffMax = 8;
-  const Micros timeout = backoff_ * std::max(kResendAfter, 2 * round_trip_);
-  if (sent_ == 0 || ctx_->since(timer_at_) < timeout) return;
+  if (sent_ == 0) return;
+  const std::size_t bytes = Mutants::on(Mutant::kTimeoutIgnoresSize) ? 0 : queue_.front().bytes;
+  if (ctx_->since(timer_at_) < backoff_ * std::max(resend_timeout(bytes), 2 * round_trip_)) return;
   // Without a sample, the timeout may just be shorter than the round trip.
   if (!std::exchange(probing_, true) && round_trip_min_) {
     window_ = grows_fast_below_ = std::max(window_ / 3 * 2, kWindowMin);

@@ -9,6 +9,7 @@ namespace capstan::cp {
 namespace {
 
 constexpr std::uint64_t kFarBehind = 100;  // entries: no write waits until they are sent
+constexpr std::size_t kProbeBytesMax = std::size_t{1} << 20;  // every heartbeat repeats a probe
 
 }  // namespace
 
@@ -177,7 +178,11 @@ void Raft::replicate(MemberId to, Progress& progress) {
   const bool recent =
       progress.heard && tick_ - progress.heard_tick < std::uint64_t(options_.election_ticks);
   const Index upto = progress.witness ? witness_limit() : log_.last_index();
-  while (progress.may_send() && (progress.verify || progress.next <= upto)) {
+  // Only an acknowledgement opens a full window, so the empty append that asks for one must pass.
+  const bool may_ask = recent && progress.state == Progress::State::kReplicate &&
+                       !Mutants::on(Mutant::kFullWindowSilent);
+  while (progress.may_send() ? progress.verify || progress.next <= upto
+                             : progress.verify && may_ask) {
     const Index prev{progress.next.value - 1};
     if (prev < log_.base().index) {
       if (!recent) return;
@@ -188,11 +193,17 @@ void Raft::replicate(MemberId to, Progress& progress) {
     Append append;
     append.prev = {*log_.term_at(prev), prev};
     append.commit = commit_;
-    append.entries = log_.slice(progress.next, upto, options_.append_bytes_max);
+    if (progress.may_send()) {
+      append.entries = log_.slice(progress.next, upto, options_.append_bytes_max);
+    }
     std::size_t bytes = 0;
     for (Entry& entry : append.entries) {
       if (progress.witness && entry.kind == EntryKind::kCommands) entry.data = nullptr;
       bytes += entry.bytes();
+    }
+    if (progress.state == Progress::State::kProbe && bytes > kProbeBytesMax &&
+        !Mutants::on(Mutant::kLargeProbe)) {
+      append.entries.clear();
     }
     const Index last{prev.value + append.entries.size()};
     progress.commit_sent = commit_;

@@ -8,6 +8,7 @@
 #include "tests/cp/engine/distant_member.h"
 #include "tests/cp/engine/expired_reads.h"
 #include "tests/cp/engine/first_contact.h"
+#include "tests/cp/engine/large_entries.h"
 #include "tests/cp/engine/lost_writes.h"
 #include "tests/cp/engine/new_witness.h"
 #include "tests/cp/engine/restored_disks.h"
@@ -89,6 +90,13 @@ TEST_CASE("mutants: a catch-up that is slow or does not finish is caught") {
     for (int i = 0; i < 100; ++i) distant.tick();
     return !distant.cluster.engine(distant.member).caught_up();
   });
+}
+
+TEST_CASE("mutants: stalled or repeated replication of large entries is caught") {
+  using enum cp::Mutant;
+  check_caught(kFullWindowSilent, full_window_survives_lost_acknowledgements);
+  check_caught(kLargeProbe, [] { return copies_for_a_slow_disk(false) == 1; });
+  check_caught(kTimeoutIgnoresSize, [] { return copies_for_a_slow_disk(true) == 1; });
 }
 
 TEST_CASE("mutants: a request that sees an expired key is caught") {
