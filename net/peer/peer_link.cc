@@ -22,12 +22,15 @@ void Link::on_bytes(ByteView bytes) {
   }
   if (first && stage == Stage::kAccepted && !user_.link_begins(*this, bytes)) return;
   decoder_.feed(bytes);
+  bool any = false;
   for (Frame frame; stage != Stage::kOver;) {
     const Result<bool> got = decoder_.next(frame);
     if (!got) return user_.link_bad(*this, got.error());
-    if (!*got) return;
+    if (!*got) break;
+    any = true;
     user_.link_frame(*this, frame, frame_bytes(frame.payload.size()));
   }
+  if (!any && stage == Stage::kUp) user_.link_progress(*this);
 }
 
 void Link::on_close(CloseReason why, const std::string& text) {

@@ -26,6 +26,8 @@ class LinkUser {
   virtual void link_connected(Link& link) = 0;
   // Whole and checked. `bytes` is its length on the wire.
   virtual void link_frame(Link& link, const Frame& frame, std::size_t bytes) = 0;
+  // Bytes have arrived that do not complete a frame.
+  virtual void link_progress(Link& /*link*/) {}
   // The stream has ended, or what came over it was no frame (`bad`).
   virtual void link_ended(Link& link, CloseReason why, const std::string& text) = 0;
   virtual void link_bad(Link& link, const Error& error) = 0;

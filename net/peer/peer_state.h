@@ -46,6 +46,8 @@ struct PeerTransport::State final : LinkUser {
     };
     std::deque<Held> held;
     std::size_t held_bytes = 0;
+    // The size of the last oversized frame, and of the frames that were queued after it.
+    std::size_t oversized_bytes = 0, later_bytes = 0;
     std::vector<std::unique_ptr<Link>> attempts;  // outgoing, oldest first
     void set_mismatch(std::string why, Micros now) {
       seen.mismatch = std::move(why);
@@ -101,6 +103,7 @@ struct PeerTransport::State final : LinkUser {
   // Links
   void link_connected(Link& link) override;
   void link_frame(Link& link, const Frame& frame, std::size_t bytes) override;
+  void link_progress(Link& link) override;
   void link_ended(Link& link, CloseReason why, const std::string& text) override;
   void link_bad(Link& link, const Error& error) override;
   void link_plaintext(Link& link, ByteView first) override;

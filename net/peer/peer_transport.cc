@@ -17,6 +17,7 @@ constexpr std::size_t kGuestsMax = 16;
 constexpr Micros kGuestSilence = 5 * kSecond;  // then it is forgotten
 constexpr Micros kMeasureFactor = 20;          // x heartbeat interval: the round trip is measured
 constexpr Micros kClockSampleIntervalMax = ClockOffsets::kSampleLifetime / 2;
+constexpr std::size_t kOversizedAbove = kPeerQueueBytesMax / 2;  // bytes of a frame
 
 std::string millis(Micros time) { return std::to_string(time / kMillisecond) + " ms"; }
 
@@ -167,6 +168,13 @@ void PeerTransport::State::link_frame(Link& link, const Frame& frame, std::size_
                        std::string(to_text(frame.kind)) + " frame was not expected"});
 }
 
+// A large frame can take longer to arrive than a link may be silent.
+void PeerTransport::State::link_progress(Link& link) {
+  Peer* peer = find(link.peer);
+  CAPSTAN_ASSERT(peer != nullptr);
+  if (!deaf_to(link.peer)) peer->silent_since = now();
+}
+
 // The first frame of an accepted connection: until it is read nobody knows whose faults apply.
 void PeerTransport::State::hello_frame(Link& link, const Frame& frame, std::size_t bytes) {
   const Result<Hello> theirs = frame.kind == FrameKind::kHello
@@ -254,6 +262,12 @@ void PeerTransport::State::send_own(Peer& peer, Link& link, FrameKind kind, std:
   if (loss_percent > 0 && chance.between(1, 100) <= loss_percent) {
     ++peer.counts.dropped_by_fault_out;
     return;
+  }
+  if (const std::size_t bytes = frame_bytes(payload.size()); bytes > kOversizedAbove) {
+    peer.oversized_bytes = bytes;
+    peer.later_bytes = 0;
+  } else {
+    peer.later_bytes += bytes;
   }
   // What is held goes first, however short the delay has become.
   if (stands && (!peer.held.empty() || faults.delay_to(peer.address.id, now()) > 0)) {
@@ -491,10 +505,14 @@ bool PeerTransport::send(MemberId to, FrameKind kind, std::string payload) {
     ++peer->counts.dropped_not_connected;
     return false;
   }
-  const std::size_t queued = peer->link->queued_bytes() + peer->held_bytes;
-  // A frame that is larger than the queue must still get through.
-  const std::size_t charged = std::min(frame_bytes(payload.size()), kPeerQueueBytesMax / 2);
-  if (queued + charged > state_->options.queue_bytes_max) {
+  std::size_t queued = peer->link->queued_bytes() + peer->held_bytes;
+  // An oversized frame must get through, and must not displace heartbeats and acknowledgements. It
+  // counts only against other oversized frames.
+  const std::size_t bytes = frame_bytes(payload.size());
+  if (bytes <= kOversizedAbove && queued > peer->later_bytes) {
+    queued -= std::min(queued - peer->later_bytes, peer->oversized_bytes);
+  }
+  if (queued + std::min(bytes, kOversizedAbove) > state_->options.queue_bytes_max) {
     ++peer->counts.dropped_queue_full;
     return false;
   }

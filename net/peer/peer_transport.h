@@ -14,7 +14,7 @@
 //
 // Without a link a fresh attempt starts every redial_interval, for ever, beside those under way: a
 // SYN that was lost is not waited for, and a slow network (a round trip above the interval) still
-// gets its answer. A link without any frame for E is dead and closed, whatever TCP thinks; pings go
+// gets its answer. A link without any input for E is dead and closed, whatever TCP thinks; pings go
 // out every heartbeat in which nothing else did, so only a dead peer or network is silent. Between
 // AP nodes that have nothing new to say both times are longer, and in groups of more than 16.
 //

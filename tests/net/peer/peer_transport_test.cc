@@ -137,6 +137,22 @@ TEST_CASE("peers: without a link, or with a full queue, send() refuses and count
   CHECK(c.links(1).send(MemberId{2}, FrameKind::kCp, "again"));
 }
 
+TEST_CASE("peers: an oversized frame leaves the whole queue to other frames") {
+  Connected c(2, [](PeerOptions& with) {
+    with.queue_bytes_max = kPeerQueueBytesMax;
+    with.election_timeout = 60 * kSecond;
+  });
+  const auto send = [&](std::size_t bytes) {
+    return c.links(1).send(MemberId{2}, FrameKind::kCp, std::string(bytes, 'q'));
+  };
+  c.loop.post([&] {  // within one turn nothing leaves
+    CHECK(send(kPeerQueueBytesMax + 1));
+    CHECK(!send(kPeerQueueBytesMax + 1));
+    for (int i = 0; i < 4; ++i) CHECK(send(kPeerQueueBytesMax / 4) == (i < 3));
+  });
+  CHECK(c.until([&] { return c[2].frames.size() == 4; }));
+}
+
 TEST_CASE("peers: the largest frame passes") {
   Connected c(2, [](PeerOptions& with) { with.queue_bytes_max = 2 * kFrameBytesMax; });
   CHECK(c.links(2).send(MemberId{1}, FrameKind::kAp,
@@ -253,6 +269,21 @@ struct Puppet : StreamEvents {
   std::string refusal;  // or this
   bool answers = false;
 };
+
+TEST_CASE("peers: a frame may take longer than E to arrive") {
+  Cluster c(2);
+  Puppet puppet(c);
+  c.start(1);
+  REQUIRE(c.until([&] { return c[1].story == "+2"; }));
+  std::string rest = encode_frame(FrameKind::kCp, ClusterId{77}, std::string(40, 's'));
+  Timer trickle(c.loop);
+  trickle.every(kSilence / 16, [&] {
+    puppet.streams.front()->write(rest.substr(0, 1));
+    rest.erase(0, 1);
+  });
+  REQUIRE(c.until([&] { return !c[1].frames.empty() || c[1].story != "+2"; }));
+  CHECK(c[1].frames.size() == 1);
+}
 
 TEST_CASE("peers: a link without a frame for E is closed and redialled with a fresh connection") {
   Cluster c(2);
