@@ -3,6 +3,7 @@
 #include <utility>
 
 #include "ap/engine/fates.h"
+#include "ap/engine/ledger_stream.h"
 #include "ap/replica/moment.h"
 #include "datatypes/counter_text.h"
 #include "datatypes/data_command.h"
@@ -56,27 +57,6 @@ void each_loss(const Books& books, std::uint64_t after,
   }
 }
 
-using IdList = std::vector<std::string>;
-
-void each_ledger_entry(const Books& books, const Table& table, BooksResult& out,
-                       const std::function<bool(IdList&, const Dot&)>& visit) {
-  bool more = true;
-  const auto into = [&](IdList& list) {
-    return [&](const Dot& dot) { more = more && (is_beginning(dot) || visit(list, dot)); };
-  };
-  table.scan(Space::kCell, {}, {}, [&](ByteView key, ByteView bytes) {
-    each_fate(key, decode_cell(bytes), [&](const Dot& dot, WriteFate fate) {
-      into(fate == WriteFate::kMerged ? out.merged : out.survived)(dot);
-    });
-    return more;
-  });
-  books.for_each_collected(into(out.survived));
-  books.for_each_expired(into(out.expired));
-  books.for_each_superseded(into(out.superseded));
-  books.for_each_lost(into(out.lost));
-  books.for_each_merged(into(out.merged));
-}
-
 }  // namespace
 
 Reply conflicts(const Books& books, const Names& names, const ConflictsRequest& request,
@@ -95,33 +75,19 @@ Reply conflicts(const Books& books, const Names& names, const ConflictsRequest& 
   return budget.exceeded() ? refused(budget.refusal()) : succeeded(std::move(out));
 }
 
-// The ledger stores one bit per write, so the reply is measured before it is built.
-Reply books(Replica& replica, const Table& table, const Names& names, const RequestLimits& limits) {
-  BooksResult out;
-  replica.books().settle_additions();
-  std::map<IdList*, std::size_t> counts;
-  std::uint64_t bytes = 0;
-  Actor actor;
-  std::size_t shortest = 0;  // of this actor's IDs, with quotes and a comma
-  each_ledger_entry(replica.books(), table, out, [&](IdList& list, const Dot& dot) {
-    if (std::exchange(actor, dot.actor) != dot.actor) shortest = names.id({actor, {1}}).size() + 3;
-    bytes += shortest;
-    for (std::uint64_t rest = dot.sequence.value; rest >= 10; rest /= 10) ++bytes;
-    ++counts[&list];
-    return bytes <= limits.reply_bytes;
-  });
-  if (bytes > limits.reply_bytes) {
-    return refused(Reason::kLimitExceeded,
-                   "refused: the write ledger exceeds the reply limit of " +
-                       std::to_string(limits.reply_bytes) +
-                       " bytes (--max-reply-bytes). Raise the limit, or use capstan conflicts.");
+Reply books(Replica& replica, const Table& table, const Names& names, bool may_stream,
+            const std::shared_ptr<std::size_t>& held_bytes, const RequestLimits& limits) {
+  if (*held_bytes > limits.reply_bytes) {
+    return refused(
+        Reason::kOverloaded,
+        "refused: unread copies of the write ledger exceed --max-reply-bytes. Retry when "
+        "other clients have read theirs.");
   }
-  for (const auto& [list, count] : counts) list->reserve(count);
-  each_ledger_entry(replica.books(), table, out, [&](IdList& list, const Dot& dot) {
-    list.push_back(names.id(dot));
-    return true;
-  });
-  return succeeded(std::move(out));
+  auto ledger = std::make_shared<LedgerStream>(replica.books(), table, names, held_bytes);
+  if (!may_stream || ledger->is_short()) return succeeded(ledger->whole());
+  Reply out;
+  out.range = std::move(ledger);
+  return out;
 }
 
 EpisodesResult episodes(const std::vector<Episode>& all, const Names& names) {

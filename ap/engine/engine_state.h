@@ -123,7 +123,10 @@ struct Engine::State {
   Members members{config, replica, table};  // who belongs to the cluster
   Membership membership;                    // which members are reachable
   Reclaimer reclaimer{replica, table};
-  Requests requests{replica, table, reclaimer, config.request_limits,
+  Requests requests{replica,
+                    table,
+                    reclaimer,
+                    config.request_limits,
                     {config.interpret_script, config.rules, [this](const RequestBody& command) {
                        return access.denied(running->caller, command, clock.now());
                      }}};
@@ -136,6 +139,7 @@ struct Engine::State {
   Watches watches{recent, config.watches, [this] { return header(); }};
   KeyListeners listeners{config.watches, [this] { return header(); }};
   Names names{table};
+  std::shared_ptr<std::size_t> ledger_bytes = std::make_shared<std::size_t>();  // of LedgerStreams
   Episodes episodes;
   FatesSearches searches{replica, table};
   RequestIds request_ids;

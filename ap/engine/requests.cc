@@ -90,7 +90,7 @@ Executed Requests::run(const RequestBody& body) {
       [&](const OutcomeRequest&) {
         not_in_ap(
             "refused: outcome queries require CP mode. In AP mode each node's write ledger "
-            "records writes as survived, superseded or lost (GET /api/v1/books).");
+            "records writes as survived, superseded or lost (GET /api/v1/ledger).");
       },
       [&](const MoveLeaderRequest&) {
         not_in_ap("refused: AP mode has no leader; every node accepts writes.");

@@ -16,24 +16,30 @@ namespace {
 
 void submit_api_request(DoorContext& context, Request request, HttpAnswer answer) {
   const bool writes = is_write(request.body);
+  const bool is_ledger = std::holds_alternative<BooksRequest>(request.body);
   const ReadyNote note;
   request.more_ready = note.giver();
   request.wants_token = true;
-  context.handler.handle(std::move(request), [writes, limit = context.options.reply_bytes_max, note,
-                                              &handler = context.handler,
-                                              answer = std::move(answer)](Reply reply) mutable {
-    limit_json_reply(reply, writes, JsonBytes::kTextIfUtf8, limit);
-    HttpReply out{.status = http_status_of(reply.outcome, reply.reason),
-                  .headers = capstan_headers(reply, writes, handler)};
-    if (reply.range == nullptr) {
-      out.body = encode_api_reply(reply, handler);
-    } else {
-      out.stream =
-          stream_range(note, std::move(reply.range),
-                       {range_head_api(reply, handler), true, range_row_api, range_tail_api});
-    }
-    answer(std::move(out));
-  });
+  context.handler.handle(
+      std::move(request),
+      [writes, is_ledger, limit = context.options.reply_bytes_max, note, &handler = context.handler,
+       answer = std::move(answer)](Reply reply) mutable {
+        limit_json_reply(reply, writes, JsonBytes::kTextIfUtf8, limit);
+        HttpReply out{.status = http_status_of(reply.outcome, reply.reason),
+                      .headers = capstan_headers(reply, writes, handler)};
+        if (reply.range == nullptr) {
+          out.body = encode_api_reply(reply, handler);
+        } else if (is_ledger) {
+          std::string head = encode_api_reply(reply, handler);
+          head.back() = ',';
+          out.stream = stream_lists(note, std::move(reply.range), head + R"("type":"books")");
+        } else {
+          out.stream =
+              stream_range(note, std::move(reply.range),
+                           {range_head_api(reply, handler), true, range_row_api, range_tail_api});
+        }
+        answer(std::move(out));
+      });
 }
 
 }  // namespace

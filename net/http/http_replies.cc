@@ -20,8 +20,14 @@ std::string header_safe(std::string_view text) {
 
 class RangeBody final : public HttpStream {
  public:
-  RangeBody(ReadyNote note, std::shared_ptr<RangeStream> range, RangeFormat form)
-      : note_(std::move(note)), range_(std::move(range)), form_(std::move(form)) {}
+  // Appends the text of a slice to `out`.
+  using Encoder = std::function<void(RangeStream::Slice& slice, std::string& out)>;
+
+  RangeBody(ReadyNote note, std::shared_ptr<RangeStream> range, std::string head, Encoder encode)
+      : note_(std::move(note)),
+        range_(std::move(range)),
+        head_(std::move(head)),
+        encode_(std::move(encode)) {}
 
   std::optional<std::string> next() override {
     if (range_ == nullptr) return std::nullopt;
@@ -31,18 +37,9 @@ class RangeBody final : public HttpStream {
       stop();
       return std::nullopt;
     }
-    std::string out = std::exchange(form_.head, {});
-    constexpr std::string_view kOpen = ",\"kvs\":[";
-    for (KeyValue& kv : (*slice)->kvs) {
-      out += std::exchange(any_, true) ? "," : kOpen;
-      out += form_.row(kv);
-    }
-    if ((*slice)->last) {
-      if (!any_ && form_.writes_empty_list) out += kOpen;
-      if (any_ || form_.writes_empty_list) out += ']';
-      out += form_.tail((*slice)->more, (*slice)->count);
-      range_.reset();
-    }
+    std::string out = std::exchange(head_, {});
+    encode_(**slice, out);
+    if ((*slice)->last) range_.reset();
     return out;
   }
   bool ended() const override { return range_ == nullptr; }
@@ -56,8 +53,8 @@ class RangeBody final : public HttpStream {
  private:
   ReadyNote note_;
   std::shared_ptr<RangeStream> range_;
-  RangeFormat form_;
-  bool any_ = false;
+  std::string head_;
+  Encoder encode_;
   bool broken_ = false;
 };
 
@@ -101,7 +98,39 @@ std::string capstan_headers(const Reply& reply, bool writes, const Handler& hand
 
 std::unique_ptr<HttpStream> stream_range(ReadyNote note, std::shared_ptr<RangeStream> range,
                                          RangeFormat format) {
-  return std::make_unique<RangeBody>(std::move(note), std::move(range), std::move(format));
+  std::string head = std::exchange(format.head, {});
+  auto encode = [format, any = false](RangeStream::Slice& slice, std::string& out) mutable {
+    constexpr std::string_view kOpen = ",\"kvs\":[";
+    for (KeyValue& kv : slice.kvs) {
+      out += std::exchange(any, true) ? "," : kOpen;
+      out += format.row(kv);
+    }
+    if (!slice.last) return;
+    if (!any && format.writes_empty_list) out += kOpen;
+    if (any || format.writes_empty_list) out += ']';
+    out += format.tail(slice.more, slice.count);
+  };
+  return std::make_unique<RangeBody>(std::move(note), std::move(range), std::move(head),
+                                     std::move(encode));
+}
+
+std::unique_ptr<HttpStream> stream_lists(ReadyNote note, std::shared_ptr<RangeStream> rows,
+                                         std::string head) {
+  auto encode = [open = false, any = false](RangeStream::Slice& slice, std::string& out) mutable {
+    for (KeyValue& row : slice.kvs) {
+      if (row.key.empty()) {
+        if (std::exchange(any, true)) out += ',';
+        out += nlohmann::ordered_json(std::move(row.value))
+                   .dump(-1, ' ', false, nlohmann::json::error_handler_t::replace);
+      } else {
+        out += (std::exchange(open, true) ? "],\"" : ",\"") + row.key + "\":[";
+        any = false;
+      }
+    }
+    if (slice.last) out += open ? "]}" : "}";
+  };
+  return std::make_unique<RangeBody>(std::move(note), std::move(rows), std::move(head),
+                                     std::move(encode));
 }
 
 }  // namespace capstan::net

@@ -29,5 +29,9 @@ struct RangeFormat {
 };
 std::unique_ptr<HttpStream> stream_range(ReadyNote note, std::shared_ptr<RangeStream> range,
                                          RangeFormat format);
+// Completes the JSON object `head` with arrays of strings. A row with a key begins the array of
+// that name. The value of any other row is an element.
+std::unique_ptr<HttpStream> stream_lists(ReadyNote note, std::shared_ptr<RangeStream> rows,
+                                         std::string head);
 
 }  // namespace capstan::net

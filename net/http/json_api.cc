@@ -264,8 +264,10 @@ const std::vector<std::string_view>& api_operations() {
 const std::vector<ApiQuery>& api_queries() {
   static const std::vector<ApiQuery> kQueries = [] {
     std::vector<ApiQuery> all;
-    for (const auto& [line, get] : api::routes_of<api::Get, RequestBody>())
+    for (const auto& [line, get] : api::routes_of<api::Get, RequestBody>()) {
       all.push_back(get.query);
+      if (!get.alias.empty()) all.emplace_back(get.query).path = get.alias;
+    }
     return all;
   }();
   return kQueries;

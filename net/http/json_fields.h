@@ -39,9 +39,11 @@ struct Post {
 };
 // A GET route of its own. The request comes from the query string and needs no fields().
 struct Get {
-  Get(ApiQuery route, std::source_location where = std::source_location::current())
-      : query(route), line(where.line()) {}
+  Get(ApiQuery route, std::string_view other_path = {},
+      std::source_location where = std::source_location::current())
+      : query(route), alias(other_path), line(where.line()) {}
   ApiQuery query;
+  std::string_view alias;
   std::uint32_t line;
 };
 template <class Body>
@@ -559,7 +561,7 @@ void fields(auto& io, Is<SessionResult> auto& r) {
 }
 
 inline Get route(Type<BooksRequest>) {
-  return {{"/api/v1/books", RouteAccess::kLogin, no_parameters<BooksRequest>}};
+  return {{"/api/v1/ledger", RouteAccess::kLogin, no_parameters<BooksRequest>}, "/api/v1/books"};
 }
 constexpr std::string_view type_name(Type<BooksResult>) { return "books"; }
 void fields(auto& io, Is<BooksResult> auto& r) {

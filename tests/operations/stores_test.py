@@ -1,5 +1,6 @@
 """Scrub, repair, limits, metrics and readiness cover the store of every placement."""
 
+import json
 import os
 import shutil
 import signal
@@ -112,13 +113,20 @@ def a_salvaged_increment_counts_once_beside_an_old_copy(release):
 
 
 @node_case(on="ap", flags=["--max-reply-bytes=16MiB"])
-def the_write_ledger_obeys_the_reply_limit(node):
+def a_write_ledger_above_the_reply_limit_is_streamed(node):
+    ids = {key: node.api("put", key=key, value="v")["write_id"] for key in "cadb"}
+    short = node.json("/api/v1/ledger")
+    assert_equal(short["survived"], [ids[key] for key in "abcd"])
     fields = [word for field in range(1000) for word in (field, "v")]
-    node.pipeline([("HSET", "h", *fields)] * 100)
-    assert_equal(len(node.json("/api/v1/books")["superseded"]), 99_000)
-    for _ in range(12):
-        node.pipeline([("HSET", "h", *fields)] * 100)
-    assert "--max-reply-bytes" in str(node.http("/api/v1/books"))[:1000]
+    node.pipeline([("HSET", "h", *fields)] * 1300)
+    text = node.http("/api/v1/books")[1]
+    assert len(text) > 16 << 20, text[:1000]
+
+    ledger = json.loads(text)
+    assert_equal((list(ledger), ledger["type"]), (list(short), "books"))
+    assert_equal([x for x in ledger["survived"] if x in ids.values()], short["survived"])
+    actor, last = ids["b"].rsplit(":", 1)
+    assert_equal(ledger["superseded"], [f"{actor}:{int(last) + 1 + i}" for i in range(1_299_000)])
 
 
 @cluster_case(on="ap", size=2, flags=["--max-reply-bytes=16MiB"])
