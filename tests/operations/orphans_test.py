@@ -5,8 +5,8 @@ import shutil
 import signal
 import time
 
-from cluster import (AP_IN_AP, AP_IN_CP, CP_IN_AP, Cluster, assert_equal, cluster_case,
-                     eventually_equal, main, wait_until)
+from cluster import (AP_IN_AP, AP_IN_CP, CP_IN_AP, DEADLINE, Cluster, assert_equal, cluster_case,
+                     eventually_equal, happens_within, main, wait_until)
 
 LONG = 100_000  # seconds; a TTL that does not end during a test
 
@@ -140,9 +140,9 @@ def a_restore_from_a_data_directory_keeps_unreported_orphans(cluster):
     n3.pipeline([("SADD", "a/large", *range(30_000))])
     switch_without(cluster, n3)
     cluster.heal()
-    # The report takes several Raft entries, and n3 stops when it has learned of the switch.
-    while n3.api("keyspaces")["keyspaces"][1]["mode"] != "cp":
-        pass
+    # The report takes several Raft entries. n3 applies the switch before its WAL holds it, but it
+    # begins the report only afterwards.
+    assert happens_within(DEADLINE, lambda: n1.api("keyspace_orphans", prefix="a/").get("orphans"))
     cluster.kill()
 
     with Cluster("cp", [AP_IN_CP], size=1, start=False) as restored:
