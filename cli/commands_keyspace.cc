@@ -3,6 +3,8 @@
 #include <algorithm>
 #include <chrono>
 #include <map>
+#include <nlohmann/json.hpp>
+#include <ranges>
 #include <set>
 #include <string>
 #include <thread>
@@ -12,6 +14,8 @@
 #include "cli/commands_cluster.h"
 #include "cli/commands_orphans.h"
 #include "cli/tables.h"
+#include "datatypes/data_removals.h"
+#include "datatypes/expiry.h"
 #include "node/config/serve_config.h"
 
 namespace capstan::node {
@@ -205,8 +209,9 @@ int set_scripts(Cli& cli, const KeyspaceRule& rule) {
   bool good = true;
   const auto scripts = word_of<ScriptRule>(cli, "scripts", kScriptWords, good);
   if (!scripts) return cli.usage(cli.flags().invalid("scripts", "read or write").sentence);
-  const auto answer = cli.ask_ok(KeyspaceRequest{.action = KeyspaceRequest::Action::kConfigure,
-                                                 .rule = {.prefix = rule.prefix, .scripts = scripts}});
+  const auto answer =
+      cli.ask_ok(KeyspaceRequest{.action = KeyspaceRequest::Action::kConfigure,
+                                 .rule = {.prefix = rule.prefix, .scripts = scripts}});
   if (!answer) return answer.error();
   return done(cli, *answer,
               keyspace_name(rule.prefix) +
@@ -223,14 +228,18 @@ int set_levels(Cli& cli, const KeyspaceRule& rule) {
   if (cli.flags().has("scripts")) return set_scripts(cli, rule);
   if (!cli.flags().has("consistency")) {
     return cli.usage(
-        "set requires --consistency=LEVELS or --scripts=RULE; the level default clears the levels.");
+        "set requires --consistency=LEVELS or --scripts=RULE; the level default clears the "
+        "levels.");
   }
   const auto answer = cli.ask_ok(
       KeyspaceRequest{.action = KeyspaceRequest::Action::kConfigure,
                       .rule = {.prefix = rule.prefix, .consistency = cli.consistency()}});
   if (!answer) return answer.error();
-  return done(cli, *answer,
-              keyspace_name(rule.prefix) + (cli.consistency().empty() ? " now uses the default levels of the cluster" : " now has consistency " + to_text(cli.consistency())));
+  return done(
+      cli, *answer,
+      keyspace_name(rule.prefix) + (cli.consistency().empty()
+                                        ? " now uses the default levels of the cluster"
+                                        : " now has consistency " + to_text(cli.consistency())));
 }
 
 int drop_orphans(Cli& cli, const KeyspaceRule& rule) {
@@ -249,8 +258,8 @@ int show(Cli& cli, const KeyspaceRule& rule) {
               (rule.merge == MergeRule::kNone ? "" : ", merge rule " + merge_of(rule)) +
               (rule.siblings ? ", siblings: " + std::string(to_text(*rule.siblings)) : "") +
               (rule.consistency.empty() ? "" : ", consistency " + to_text(rule.consistency)) +
-              (rule.scripts == ScriptRule::kWrite ? ", scripts: write" : "") +
-              ", epoch " + std::to_string(rule.epoch.value) + "\n");
+              (rule.scripts == ScriptRule::kWrite ? ", scripts: write" : "") + ", epoch " +
+              std::to_string(rule.epoch.value) + "\n");
     const auto alone = rule.mode == Mode::kCp ? orphans_text(cli, rule) : std::string();
     if (!alone) return alone.error();
     if (!alone->empty()) cli.print(*alone);
@@ -267,27 +276,43 @@ std::string way_out(const std::string& missing) {
          "you merge or drop them.";
 }
 
-// What the node asked has of these keys that keeps them from that mode, as a table; empty: nothing.
-OrExit<std::string> obstacles_text(Cli& cli, const KeyspaceRule& wanted) {
-  constexpr std::size_t kShown = 20;
-  std::vector<TableRow> rows{{"KEY", "BLOCKED BECAUSE"}};
+// The keys that block a switch, as far as the asked node knows them.
+struct BlockingKeys {
+  std::vector<Obstacle> first;
   std::size_t more = 0;
+};
+
+OrExit<BlockingKeys> blocking_keys(Cli& cli, const KeyspaceRule& wanted) {
+  constexpr std::size_t kShown = 20;
+  BlockingKeys keys;
   for (KeyspaceRequest ask{.action = KeyspaceRequest::Action::kObstacles, .rule = wanted};;) {
     const auto answer = cli.ask_for<KeyspacesResult>(ask, true);
     if (!answer) return std::unexpected(answer.error());
     for (const Obstacle& one : answer->result().obstacles) {
-      if (rows.size() <= kShown) {
-        rows.push_back({row_text(one.name), one.why});
+      if (keys.first.size() < kShown) {
+        keys.first.push_back(one);
       } else {
-        ++more;
+        ++keys.more;
       }
     }
     ask.from = answer->result().next;
-    if (ask.from.empty()) break;
+    if (ask.from.empty()) return keys;
   }
-  if (rows.size() == 1) return "";
+}
+
+// Empty if there are none.
+std::string blocking_table(Cli& cli, const BlockingKeys& keys) {
+  if (keys.first.empty()) return "";
+  std::vector<TableRow> rows{{"KEY", "BLOCKED BECAUSE"}};
+  for (const Obstacle& one : keys.first) rows.push_back({row_text(one.name), one.why});
   return table(cli, std::move(rows)) +
-         (more > 0 ? "and " + std::to_string(more) + " more\n" : std::string());
+         (keys.more > 0 ? "and " + std::to_string(keys.more) + " more\n" : std::string());
+}
+
+OrExit<std::string> obstacles_text(Cli& cli, const KeyspaceRule& wanted) {
+  const auto keys = blocking_keys(cli, wanted);
+  if (!keys) return std::unexpected(keys.error());
+  return blocking_table(cli, *keys);
 }
 
 // What had to be asked for a change that has begun.
@@ -327,6 +352,34 @@ std::string out_of_reach(Cli& cli, const KeyspaceRule& wanted,
   return missing;
 }
 
+struct SwitchPlan {
+  Mode from, to;
+  std::string unreachable;  // names, separated by commas
+  std::string detail = {};
+  std::string_view blocked_by = {};  // empty: nothing
+  BlockingKeys keys = {};
+};
+
+std::string switch_plan_json(const SwitchPlan& plan) {
+  using Json = nlohmann::ordered_json;
+  Json json{{"v", 1},
+            {"from", to_text(plan.from)},
+            {"to", to_text(plan.to)},
+            {"would_switch", plan.from != plan.to && plan.blocked_by.empty()},
+            {"blocked_by", plan.blocked_by.empty() ? Json() : Json(plan.blocked_by)},
+            {"detail", plan.detail},
+            {"unreachable", Json::array()},
+            {"blocking_keys", Json::array()},
+            {"blocking_keys_total", plan.keys.first.size() + plan.keys.more}};
+  for (const auto name : std::views::split(plan.unreachable, ',')) {
+    json["unreachable"].push_back(std::string(name.begin(), name.end()));
+  }
+  for (const Obstacle& one : plan.keys.first) {
+    json["blocking_keys"].push_back({{"key", row_text(one.name)}, {"why", one.why}});
+  }
+  return json.dump(-1, ' ', false, Json::error_handler_t::replace);
+}
+
 // What would happen now.
 int dry_run(Cli& cli, const KeyspaceRule& rule, const KeyspaceRule& wanted) {
   const Mode into = wanted.mode;
@@ -341,37 +394,41 @@ int dry_run(Cli& cli, const KeyspaceRule& rule, const KeyspaceRule& wanted) {
   const StatusResult* status = status_in(asked->reply.body);
   const bool lacks_version = (rule.prefix.empty() || !levels.empty()) && status != nullptr &&
                              status->cluster_version < number_of(ClusterVersion::k3);
+  SwitchPlan plan{rule.mode, into, missing};
+  const std::string stays = name + " would stay in " + std::string(to_text(rule.mode)) + " mode";
   if (rule.mode == into) {
-    cli.print(name + " is already in that mode. Nothing would change.");
+    plan.detail = name + " is already in that mode. Nothing would change.";
   } else if (const auto why = unsupported_in(into, levels)) {
-    cli.print(name + " would stay in " + std::string(to_text(rule.mode)) +
-              " mode: " + std::string(*why) + ". Set other levels with --consistency.");
-    return kExitRefused;
+    plan.blocked_by = "consistency";
+    plan.detail = stays + ": " + std::string(*why) + ". Set other levels with --consistency.";
   } else if (lacks_version) {
-    cli.print(name + " would stay in " + std::string(to_text(rule.mode)) +
-              " mode: this switch requires cluster version 3.");
-    return kExitRefused;
+    plan.blocked_by = "cluster_version";
+    plan.detail = stays + ": this switch requires cluster version 3.";
   } else if (few) {
-    cli.print(name + " would stay in " + std::string(to_text(rule.mode)) +
-              " mode: no quorum. Unreachable: " + missing);
-    return kExitRefused;
+    plan.blocked_by = "no_quorum";
+    plan.detail = stays + ": no quorum. Unreachable: " + missing;
   } else if (into == Mode::kCp && !missing.empty()) {
-    cli.print(name + " would stay in AP mode. Unreachable members may have unreplicated writes: " +
-              missing + ". " + way_out(missing));
-    return kExitRefused;
-  } else if (const auto keys = obstacles_text(cli, wanted); !keys) {
+    plan.blocked_by = "unreachable";
+    plan.detail = name + " would stay in AP mode. Unreachable members may have unreplicated " +
+                  "writes: " + missing + ". " + way_out(missing);
+  } else if (const auto keys = blocking_keys(cli, wanted); !keys) {
     return keys.error();
-  } else if (!keys->empty()) {
-    cli.print(name + " would stay in " + std::string(to_text(rule.mode)) + " mode.\n" + *keys);
-    return kExitRefused;
+  } else if (!keys->first.empty()) {
+    plan.blocked_by = "keys";
+    plan.detail = stays + '.';
+    plan.keys = *keys;
   } else {
-    cli.print(name + " would switch to " + std::string(to_text(into)) +
-              " mode; writes would pause briefly." +
-              (missing.empty() ? " All required nodes are reachable."
-                               : " Unreachable nodes would catch up later: " + missing));
-    if (!levels.empty()) cli.print("Its default consistency would be " + to_text(levels) + ".");
+    plan.detail = name + " would switch to " + std::string(to_text(into)) +
+                  " mode; writes would pause briefly." +
+                  (missing.empty() ? " All required nodes are reachable."
+                                   : " Unreachable nodes would catch up later: " + missing);
+    if (!levels.empty()) {
+      plan.detail += "\nIts default consistency would be " + to_text(levels) + ".";
+    }
   }
-  return kExitDone;
+  cli.print(cli.json() ? switch_plan_json(plan)
+                       : plan.detail + '\n' + blocking_table(cli, plan.keys));
+  return plan.blocked_by.empty() ? kExitDone : kExitRefused;
 }
 
 constexpr auto kChangesWithin = std::chrono::seconds(150);  // the leader gives up before
@@ -466,6 +523,29 @@ int create(Cli& cli, const std::string& prefix) {
                                        : " created in AP mode: every node accepts writes"));
 }
 
+// The markers of RW.REM and RW.CLEAR block a switch to CP mode until every replica has them. This
+// waits for that. The switch itself reports the markers that remain, and any refusal.
+OrExit<void> await_removal_markers(Cli& cli, const KeyspaceRule& wanted) {
+  const auto until = std::chrono::steady_clock::now() + std::chrono::seconds(10);
+  const auto is_marker = [](const Obstacle& one) {
+    return is_expiry(one.name) && data::removal_of(one.name);
+  };
+  KeyspaceRequest ask{.action = KeyspaceRequest::Action::kObstacles, .rule = wanted};
+  ask.from = expiry_set();
+  while (ask.from.starts_with(expiry_set()) && std::chrono::steady_clock::now() < until) {
+    const auto answer = cli.ask(ask);
+    if (!answer) return std::unexpected(answer.error());
+    const auto* page = std::get_if<KeyspacesResult>(&answer->reply.body);
+    if (page == nullptr) break;
+    if (std::ranges::any_of(page->obstacles, is_marker)) {
+      std::this_thread::sleep_for(5 * kLooksEvery);
+    } else {
+      ask.from = page->next;
+    }
+  }
+  return {};
+}
+
 int switch_mode_command(Cli& cli) {
   const std::optional<std::string> prefix = selected_prefix(cli, 0);
   if (!prefix) {
@@ -482,6 +562,9 @@ int switch_mode_command(Cli& cli) {
   if (const auto taken = take_without(cli, *wanted); !taken) return taken.error();
   const auto there = find_rule(cli, wanted->prefix);
   if (!there) return there.error();
+  if (there->mode == Mode::kAp && wanted->mode == Mode::kCp && wanted->without.empty()) {
+    if (const auto waited = await_removal_markers(cli, *wanted); !waited) return waited.error();
+  }
   if (cli.flags().on("dry-run")) return dry_run(cli, *there, *wanted);
   const auto begun =
       cli.ask(KeyspaceRequest{.action = KeyspaceRequest::Action::kSwitch, .rule = *wanted});
@@ -505,16 +588,18 @@ int switch_mode_command(Cli& cli) {
 
 int keyspace_command(Cli& cli) {
   const std::vector<std::string>& words = cli.words();
-  const std::string verb = words.empty() ? "list" : words[0];
+  std::string verb = words.empty() ? "list" : words[0];
+  if (verb == "scores") verb = "stats";  // the names in releases 0.1.0 and 0.2.0
+  if (verb == "certificates") verb = "reports";
   if (verb == "list" && words.size() <= 1) return list(cli);
-  if (verb == "scores" && words.size() == 1) return scores(cli);
-  const std::set<std::string_view> about_one{"show",          "certificates", "drop", "orphans",
+  if (verb == "stats" && words.size() == 1) return scores(cli);
+  const std::set<std::string_view> about_one{"show",          "reports",      "drop", "orphans",
                                              "merge-orphans", "drop-orphans", "set"};
   const std::optional<std::string> prefix = selected_prefix(cli, 1);
   if ((verb != "create" && !about_one.contains(verb)) || !prefix) {
     return cli.usage(
-        "expected one of: list, scores, create PREFIX --mode=cp|ap, "
-        "show|set|certificates|drop|orphans|merge-orphans|drop-orphans PREFIX.");
+        "expected one of: list, stats, create PREFIX --mode=cp|ap, "
+        "show|set|reports|drop|orphans|merge-orphans|drop-orphans PREFIX.");
   }
   if (selects_default(cli) && (verb == "create" || verb == "drop")) {
     return cli.usage(verb + " requires a PREFIX; the default keyspace always exists.");
@@ -524,7 +609,7 @@ int keyspace_command(Cli& cli) {
   if (!rule) return rule.error();
   if (verb == "show") return show(cli, *rule);
   if (verb == "set") return set_levels(cli, *rule);
-  if (verb == "certificates") return print_certificates(cli, rule->prefix);
+  if (verb == "reports") return print_certificates(cli, rule->prefix);
   if (verb == "drop") return drop(cli, *rule);
   if (verb == "orphans") return list_orphans(cli, *rule);
   if (verb == "drop-orphans") return drop_orphans(cli, *rule);
@@ -538,7 +623,7 @@ extern const Subcommand kKeyspaceCommand = {
     .group = "Cluster",
     .summary = "set the mode per key prefix",
     .listed_after = "members",
-    .verbs = "list create show set scores drop certificates orphans merge-orphans drop-orphans",
+    .verbs = "list create show set stats drop reports orphans merge-orphans drop-orphans",
     .run = keyspace_command,
     .help = R"(capstan keyspace SUBCOMMAND [PREFIX] [flags]    set the mode per key prefix
 
@@ -549,8 +634,8 @@ extern const Subcommand kKeyspaceCommand = {
     create          create a keyspace, migrating existing keys
     show            show its replicas
     set             set --consistency or --scripts
-    certificates    show its migration reports
-    scores          count write outcomes per keyspace
+    reports         show its migration reports (alias: certificates)
+    stats           count write outcomes per keyspace (alias: scores)
     drop            remove it; an AP keyspace also loses its keys
     orphans         list its orphans
     merge-orphans   apply them

@@ -241,8 +241,10 @@ common prefix their own mode.)",
             },
             "n1 has the rights to this stock, so no other node can sell the same packet."},
            {"Heal the partition.", "lab heal", heals, ""},
-           {"Show how the partition affected each keyspace.", "keyspace scores",
-            [](const Did& did) { return is(did, "keyspace") && has(did, "scores"); },
+           {"Show how the partition affected each keyspace.", "keyspace stats",
+            [](const Did& did) {
+              return is(did, "keyspace") && (has(did, "stats") || has(did, "scores"));
+            },
             R"(Only the CP keys refused writes. An application can choose between consistency
 and availability separately for each kind of data.)"},
        }},

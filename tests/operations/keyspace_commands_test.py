@@ -1,0 +1,46 @@
+"""The commands `keyspace` and `switch-mode`."""
+
+import json
+
+from cluster import AP_IN_AP, AP_IN_CP, assert_equal, cluster_case, main
+
+
+@cluster_case(on=AP_IN_CP, size=1)
+def the_earlier_subcommand_names_are_aliases(cluster):
+    node, = cluster.nodes
+    node.cli("switch-mode", "a/", "--mode=cp")
+    for new, old, *rest in ("stats", "scores"), ("reports", "certificates", "a/"):
+        output = node.cli("keyspace", new, *rest).stdout
+        assert "a/" in output, output
+        assert_equal(node.cli("keyspace", old, *rest).stdout, output)
+
+
+@cluster_case(on=AP_IN_CP, flags=["--election-timeout=1000"])
+def a_dry_run_prints_json(cluster):
+    node = cluster.leader()
+
+    def plan(*arguments):
+        done = node.cli("switch-mode", *arguments, "--dry-run", "--json", check=False)
+        found = json.loads(done.stdout)
+        return (done.returncode, found["would_switch"], found["blocked_by"], found["unreachable"],
+                [entry["key"] for entry in found["blocking_keys"]])
+
+    assert_equal(plan("a/", "--mode=cp"), (0, True, None, [], []))
+    assert_equal(plan("a/", "--mode=ap"), (0, False, None, [], []))
+    node.api("put", key="held", value="v", lease=node.api("lease_grant", ttl=600)["lease"])
+    assert_equal(plan("--default", "--mode=ap"), (4, False, "keys", [], ["held"]))
+    absent = cluster.others(node)[0]
+    absent.kill()
+    assert_equal(plan("a/", "--mode=cp"), (4, False, "unreachable", [absent.name], []))
+
+
+@cluster_case([AP_IN_CP, AP_IN_AP])
+def a_switch_waits_for_the_removals_of_remove_wins_sets(cluster, _placement):
+    node = cluster.nodes[0]
+    node.pipeline([("RW.ADD", "a/s", "x", "y"), ("RW.REM", "a/s", "x"),
+                   ("RW.ADD", "a/t", "x"), ("RW.CLEAR", "a/t")])
+    node.cli("switch-mode", "a/", "--mode=cp")
+    assert_equal(node.pipeline([("RW.MEMBERS", "a/s"), ("RW.CARD", "a/t")]), [["y"], 0])
+
+
+main()
