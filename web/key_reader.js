@@ -12,6 +12,13 @@ const REGISTER_READS = {
   'mv.get': '', 'max.get': '', 'min.get': '', 'flag.get': '0', 'rw.card': '0',
   'bounded.get': '0, 0',
 };
+const NO_QUORUM = 'No quorum: the list holds only strings and may be stale.';
+// Listing collections needs a quorum in CP mode, and access to all keys in cluster version 1.
+/** @type {Record<string, string>} */
+const STRINGS_ONLY = {
+  no_quorum: NO_QUORUM, no_leader: NO_QUORUM,
+  permission_denied: 'The list holds only the strings that you may read.',
+};
 
 /**
  * @typedef {{key: string, type: string}} Entry
@@ -66,17 +73,24 @@ export class KeyReader {
    */
   async list(range, limit) {
     const answer = await this.#command('list', range.from, range.to, String(limit));
-    // Listing collections needs read access to all keys and, in CP mode, a quorum.
-    if (answer.reason === 'permission_denied') {
-      const entries = await this.#strings(range, await this.#readableRanges(), limit);
-      return { entries, note: 'The list holds only the strings that you may read.' };
+    if (answer.reason !== 'permission_denied') return this.#listed(answer, range, limit);
+    /** @type {Entry[]} */
+    const entries = [];
+    let note = 'The list holds only the keys that you may read.';
+    let from = range.from;
+    for (const readable of await this.#readableRanges()) {
+      if (readable.from > from) from = readable.from;
+      const [to = ''] = [readable.to, range.to].filter(Boolean).sort();
+      if (to && from >= to) continue;
+      const left = limit - entries.length;
+      const part = await this.#listed(
+        await this.#command('list', from, to, String(left)), { from, to }, left);
+      entries.push(...part.entries);
+      note = part.note || note;
+      if (!to || entries.length >= limit) break;
+      from = to;
     }
-    if (['no_quorum', 'no_leader'].includes(answer.reason)) {
-      const entries = await this.#strings(range, [range], limit);
-      return { entries, note: 'No quorum: the list holds only strings and may be stale.' };
-    }
-    const entries = pairsIn(answer).map(([key, type]) => ({ key: fromJson(key), type }));
-    return { entries, note: '' };
+    return { entries, note };
   }
 
   /**
@@ -147,25 +161,22 @@ export class KeyReader {
   }
 
   /**
-   * @param {Range} wanted
-   * @param {Range[]} readable
+   * Decodes the answer to a `list` command, or lists the strings if the node has refused it.
+   * @param {any} answer
+   * @param {Range} range
    * @param {number} limit
+   * @returns {Promise<{entries: Entry[], note: string}>}
    */
-  async #strings(wanted, readable, limit) {
-    /** @type {Entry[]} */
-    const entries = [];
-    let from = wanted.from || '\0';
-    for (const range of readable) {
-      if (range.from > from) from = range.from;
-      const [to] = [range.to, wanted.to].filter(Boolean).sort();
-      if (to && from >= to) continue;
-      const end = to === `${from}\0` ? {} : { end: toJson(to ?? '\0') };
-      const { kvs } = accepted(await this.#send({ op: 'range', key: toJson(from), ...end,
-        limit: limit - entries.length, keys_only: true, serializable: true }));
-      for (const { key } of kvs) entries.push({ key: fromJson(key), type: 'string' });
-      if (!to || entries.length >= limit) break;
-      from = to;
+  async #listed(answer, { from, to }, limit) {
+    const note = STRINGS_ONLY[answer.reason] ?? '';
+    if (!note) {
+      const entries = pairsIn(answer).map(([key, type]) => ({ key: fromJson(key), type }));
+      return { entries, note };
     }
-    return entries;
+    const end = to === `${from}\0` ? {} : { end: toJson(to || '\0') };
+    /** @type {{kvs: {key: any}[]}} */
+    const { kvs } = accepted(await this.#send({ op: 'range', key: toJson(from || '\0'), ...end,
+      limit, keys_only: true, serializable: true }));
+    return { entries: kvs.map(({ key }) => ({ key: fromJson(key), type: 'string' })), note };
   }
 }

@@ -100,11 +100,14 @@ void Overview::follow_keyspaces() {
   if (!config_.beside.empty()) return;
   std::vector<std::shared_ptr<Group>> groups{groups_.front()};
   groups.front()->epoch = rules.own().epoch;
+  std::size_t ap_count = 0, cp_count = 0;
   for (const KeyspaceRule& rule : rules.all()) {
-    if (rule.prefix.empty() || rule.mode != Mode::kAp || groups.size() > kKeyspacesShown) continue;
+    if (rule.group() == rules.own().group()) continue;
+    // All CP keyspaces share one Raft group and its counters, so the first stands for them.
+    if (rule.mode == Mode::kAp ? ++ap_count > kKeyspacesShown : ++cp_count > 1) continue;
     const auto known =
         std::ranges::find(groups_, rule.epoch, [](const auto& group) { return group->epoch; });
-    groups.push_back(known != groups_.end() ? *known : group_with_self(Mode::kAp));
+    groups.push_back(known != groups_.end() ? *known : group_with_self(rule.mode));
     groups.back()->keyspace = rule.prefix;
     groups.back()->epoch = rule.epoch;
   }
@@ -163,7 +166,7 @@ void Overview::heard(Group& group, Seen& seen, std::string json) {
   group.mode = to_text(status->mode);
   std::vector<std::shared_ptr<Seen>> nodes;
   for (const PeerStatus& peer : status->peers) {
-    if (peer.witness && !group.keyspace.empty()) continue;
+    if (peer.witness && !group.keyspace.empty() && status->mode == Mode::kAp) continue;
     const auto known =
         std::ranges::find(group.nodes, peer.name, [](const auto& one) { return one->name; });
     nodes.push_back(known != group.nodes.end() ? *known

@@ -34,7 +34,7 @@ class Overview {
 
   // {"at":MS,"lab":BOOL,"token":BOOL,"groups":[{"mode":"cp","nodes":[{"name":"n1","address":A,
   //   "silent_ms":N,"reply":{of /api/v1/status, or null}}]}]}
-  // A group of an AP keyspace has "keyspace":PREFIX,"epoch":N, too.
+  // A group of a keyspace has "keyspace":PREFIX,"epoch":N, too.
   std::unique_ptr<net::PictureStream> look(std::function<void()> ready);
   void ask(net::OtherCall call, net::OtherAnswer answer);
   // As `capstan heal-report --json`, of these keyspaces. One at a time; others are told to come
@@ -54,7 +54,7 @@ class Overview {
   struct Group {
     std::string mode;
     std::vector<std::shared_ptr<Seen>> nodes;
-    std::string keyspace = {};  // the prefix of an AP one
+    std::string keyspace = {};  // its prefix
     Epoch epoch = {};           // that nodes are asked for; 0: all they have
   };
   // What all who look share; it outlives whichever goes first.

@@ -404,12 +404,14 @@ await test('where users are enabled the page asks who looks', async () => {
 
   // A user with overlapping permissions sees each readable key once, also in an AP keyspace.
   for (const command of ['keyspace create p/b --mode=ap', 'put p/a1 1', 'put p/a2 1', 'put p/b1 1',
+    'redis sadd p/a3 x', 'redis hset p/b2 f v', 'redis sadd p/e x',
     'put p/c 1', 'put p/d 1', 'role add some', 'role grant some read p/a --prefix',
     'role grant some readwrite p/a2 p/c', 'role grant some write p/c', 'role grant some read p/d',
     'user add ann:secret', 'user grant ann some']) cp(...command.split(' '), '--user=root:sesame');
   await page.getByRole('button', { name: 'Log out' }).click();
   await logIn(page, 'ann', 'secret');
-  deepStrictEqual(await listedKeys(page, 'that you may read'), ['p/a1', 'p/a2', 'p/b1', 'p/d']);
+  deepStrictEqual(await listedKeys(page, 'keys that you may read'),
+    ['p/a1', 'p/a2', 'p/a3', 'p/b1', 'p/b2', 'p/d']);
   deepStrictEqual(await listKeys(page, 'p/c', 'No keys.'), []);
   cp('auth', 'disable', '--user=root:sesame');
 });
@@ -434,6 +436,8 @@ for (const mode of ['cp', 'ap']) {
       const page = await open(`http://${address}/`, {}, 1);
       await logIn(page, 'root', 'sesame');
       await page.locator(nodeRow('AP a/ n1')).waitFor();
+      await page.locator(nodeRow(mode === 'ap' ? 'CP c/ n1' : 'CP n1')).waitFor();
+      await sees(page, '.group', /is leader in term/);
       const keys = await listedKeys(page, 'Keys 1 to 3');
       deepStrictEqual(keys, ['a/k', 'c/k', 'k']);
       for (const key of keys) {
