@@ -1,4 +1,4 @@
-// A cell: what this node holds under one name, as stored in Space::kCell (docs/formats-ap.md).
+// A cell: what this node holds under one name, as stored in Space::kCell (docs/formats.md).
 //
 // crdt/cell.h defines the replicated parts and their merge. Clients see text_of().
 //

@@ -1,4 +1,4 @@
-// What a replica knows, as each checkpoint keeps it beside the cells (docs/formats-ap.md).
+// What a replica knows, as each checkpoint keeps it beside the cells (docs/formats.md).
 #pragma once
 
 #include <array>

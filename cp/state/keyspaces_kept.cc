@@ -1,4 +1,4 @@
-// The rules of keyspaces as rows of Space::kMeta (docs/formats-cp.md):
+// The rules of keyspaces as rows of Space::kMeta (docs/formats.md):
 //
 //   cp/keyspaces                   all that hold now
 //   cp/certificate/ PREFIX EPOCH   one whose epoch is over, with the proof of how that began
