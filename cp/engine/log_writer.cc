@@ -108,7 +108,9 @@ Index LogWriter::apply_limit() const {
 
 bool LogWriter::is_checkpoint_ready() {
   const bool scheduled = schedule_.due(ctx_.table.bytes(), ctx_.now.monotonic);
-  if (ctx_.table.freezing() || ctx_.installing || !is_dirty()) return false;
+  // The build of a rank index fills the memtable without any entry.
+  const bool full = checkpointed_ && ctx_.table.bytes() >= ctx_.config.checkpoint_table_bytes;
+  if (ctx_.table.freezing() || ctx_.installing || (!is_dirty() && !full)) return false;
   const bool restored = wal_damaged_ && ctx_.raft.standing() == Standing::kNormal;
   // Only a checkpoint distinguishes the disk of a witness from an empty store.
   const bool new_witness = !checkpointed_ && ctx_.is_witness();

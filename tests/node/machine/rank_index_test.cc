@@ -2,6 +2,7 @@
 
 #include <doctest/doctest.h>
 
+#include <cstddef>
 #include <cstdint>
 #include <string>
 #include <utility>
@@ -55,6 +56,25 @@ TEST_CASE("rank index: both engines build it in the background, at cluster versi
       CHECK(rank_index_of(stored, collection_name("z", DataType::kSortedSet)).has_value() ==
             index.has_value());
     }
+  }
+}
+
+TEST_CASE("rank index: an idle node finishes an index that exceeds its memtable") {
+  for (const Mode mode : {Mode::kCp, Mode::kAp}) {
+    INFO("CP: ", mode == Mode::kCp);
+    MemoryNode node(mode);
+    node.config.engine.checkpoint_interval = kSecond / 10;
+    node.config.engine.checkpoint_table_bytes = 256;
+    node.start();
+    REQUIRE(node.settle());
+    DataRequest add{{"sadd", "s"}};
+    for (std::size_t i = 0; i < kRankIndexEagerSize; ++i) add.args.push_back(std::to_string(i));
+    node.ask(TxnRequest{{}, {{std::move(add)}}, {}, true});
+    node.run_until([] { return false; }, 5 * kSecond);
+
+    const Table stored(node.bases[node::default_group_id(mode, node.config.engine)]);
+    CHECK(tally_of(stored, collection_name("s", DataType::kSet)) == kRankIndexEagerSize);
+    CHECK(rank_index_of(stored, collection_name("s", DataType::kSet)).has_value());
   }
 }
 
