@@ -1,11 +1,14 @@
 // capstan incr, redis: commands of the Redis protocol on numbers and collections.
 #include <charconv>
+#include <nlohmann/json.hpp>
 #include <string>
 #include <vector>
 
 #include "cli/cli.h"
+#include "cli/redis_translation.h"
 #include "core/util/ascii.h"
 #include "core/util/overloaded.h"
+#include "net/http/json_api.h"
 
 namespace capstan::node {
 namespace {
@@ -32,20 +35,11 @@ std::string lines_of(const Cli& cli, const DataResult& result) {
                     result.value);
 }
 
-int run(Cli& cli, std::vector<std::string> args) {
-  TxnRequest txn;
-  txn.in_order = true;
-  txn.success.push_back({DataRequest{std::move(args)}});
-  const auto answer = cli.ask(std::move(txn));
-  if (!answer) return answer.error();
-  const auto* done = std::get_if<TxnResult>(&answer->reply.body);
-  if (done == nullptr || done->responses.empty()) {
-    return cli.say_written(*answer, "already applied with this request ID");
-  }
-  const auto* result = std::get_if<DataResult>(&done->responses[0].result);
+int print_data_result(const Cli& cli, const TxnResult& done, const std::string& json) {
+  const auto* result = std::get_if<DataResult>(&done.responses[0].result);
   const auto* problem = result == nullptr ? nullptr : std::get_if<DataError>(&result->value);
   if (cli.json()) {
-    cli.print(answer->json);
+    cli.print(json);
   } else if (problem != nullptr) {
     cli.complain(outcome_sign(Outcome::kFailed, ink_of(2, cli.flags().on("no-color"))) +
                  problem->text);
@@ -55,6 +49,35 @@ int run(Cli& cli, std::vector<std::string> args) {
   if (problem != nullptr) return kExitRefused;
   const bool nothing = result == nullptr || std::holds_alternative<std::monostate>(result->value);
   return nothing ? kExitNotFound : kExitDone;
+}
+
+int run(Cli& cli, const std::vector<std::string>& words) {
+  auto command = translate_redis(words, [&cli] {
+    cli.complain("warning: a message of the script was not published; use redis-cli");
+  });
+  if (!command) {
+    TxnResult rejected{true, {}};
+    rejected.responses.emplace_back().result = DataResult{command.error()};
+    return print_data_result(cli, rejected, net::encode_api_summary(rejected));
+  }
+  auto answer = cli.ask(std::move(command->request));
+  if (!answer) return answer.error();
+  auto* done = std::get_if<TxnResult>(&answer->reply.body);
+  if (done == nullptr || done->responses.empty()) {
+    return cli.say_written(*answer, "already applied with this request ID");
+  }
+  if (command->result) {
+    DataResult result = command->result(*done);
+    done->responses.resize(1);
+    done->responses[0].result = std::move(result);
+    if (cli.json()) {
+      auto json = nlohmann::ordered_json::parse(answer->json);
+      json["responses"] =
+          nlohmann::ordered_json::parse(net::encode_api_summary(*done))["responses"];
+      answer->json = json.dump();
+    }
+  }
+  return print_data_result(cli, *done, answer->json);
 }
 
 int incr_command(Cli& cli) {
@@ -70,7 +93,10 @@ int redis_command(Cli& cli) {
         "commands.");
   }
   words[0] = ascii_lower(words[0]);
-  return run(cli, std::move(words));
+  if (needs_redis_connection(words)) {
+    return cli.usage(cli.words()[0] + " blocks or needs a Redis connection; use redis-cli");
+  }
+  return run(cli, words);
 }
 
 }  // namespace

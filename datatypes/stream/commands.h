@@ -4,7 +4,9 @@
 //
 //   XREAD count key id...            Without entries, the result is the IDs with $ resolved.
 //   XREADGROUP count group consumer noack key id...
-//   XPENDING and XINFO               The last argument is the Unix time in ms.
+//   XPENDING and XINFO               The last argument is now=MS, the Unix time.
+//
+// They refuse the arguments of Redis, which the HTTP API passes on unchanged.
 #pragma once
 
 #include <span>
@@ -37,6 +39,9 @@ DataResult xpending(DataStore& store, const Args& args);
 inline DataResult bad_syntax() { return data::error("ERR syntax error"); }
 inline DataResult bad_integer() {
   return data::error("ERR value is not an integer or out of range");
+}
+inline DataResult untranslated(const Args& args) {
+  return data::error("ERR " + args[0] + " requires the Redis protocol or capstan redis");
 }
 DataResult bad_subcommand(const Args& args);
 DataResult no_key_or_group(const std::string& key, const std::string& group, ByteView where = "");

@@ -155,7 +155,7 @@ DataResult xrange(DataStore& store, const Args& args) {
 }
 
 DataResult xread(DataStore& store, const Args& args) {
-  if (args.size() % 2 != 0) return bad_syntax();
+  if (args.size() % 2 != 0 || !data::integer(args[1])) return untranslated(args);
   List found;
   std::string positions;
   for (std::size_t i = 2; i < args.size(); i += 2) {

@@ -144,7 +144,7 @@ DataResult xgroup(DataStore& store, const Args& args) {
 
 DataResult xreadgroup(DataStore& store, const Args& args) {
   constexpr std::size_t kFirstKey = 5;
-  if (args.size() % 2 == 0) return bad_syntax();
+  if (args.size() % 2 == 0 || !data::integer(args[1])) return untranslated(args);
   std::vector<std::optional<Id>> positions;
   for (std::size_t i = kFirstKey; i < args.size(); i += 2) {
     Stream stream(store, args[i]);

@@ -10,6 +10,10 @@
 namespace capstan::stream {
 namespace {
 
+std::optional<std::int64_t> request_time(const Args& args) {
+  return args.back().starts_with("now=") ? data::integer(args.back().substr(4)) : std::nullopt;
+}
+
 using Fields = std::initializer_list<std::pair<const char*, DataResult>>;
 
 DataResult map_of(Fields fields, List out = {}) {
@@ -26,7 +30,7 @@ DataResult number_or_nil(std::optional<std::int64_t> value) {
 
 // The last argument is the time of the request.
 std::int64_t idle_since(std::int64_t time, const Args& args) {
-  return std::max(data::integer(args.back()).value_or(0), time) - time;
+  return std::max(request_time(args).value_or(0), time) - time;
 }
 
 DataResult full_pending(const ConsumerGroup& group, const std::string* owner, std::size_t limit) {
@@ -168,6 +172,7 @@ DataResult pending_entries(const ConsumerGroup& group, PendingQuery query, const
 
 DataResult xinfo(DataStore& store, const Args& args) {
   constexpr std::size_t kDefaultCount = 10;
+  if (!request_time(args)) return untranslated(args);
   const auto options = std::span(args).subspan(3, args.size() - 4);
   Stream stream(store, args[2]);
   if (!stream.exists())
@@ -186,6 +191,7 @@ DataResult xinfo(DataStore& store, const Args& args) {
 }
 
 DataResult xpending(DataStore& store, const Args& args) {
+  if (!request_time(args)) return untranslated(args);
   const auto words = std::span(args).subspan(3, args.size() - 4);
   const Parsed<PendingQuery> query = words.empty() ? PendingQuery() : parse_pending_query(words);
   if (!query) return query.error();

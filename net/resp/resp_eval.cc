@@ -1,12 +1,8 @@
 // EVAL, EVALSHA and SCRIPT on one Redis connection.
 #include <memory>
-#include <random>
 #include <utility>
-#include <variant>
 
-#include "core/util/random.h"
 #include "datatypes/script_call.h"
-#include "net/io/uv_loop.h"
 #include "net/resp/resp_channels.h"
 #include "net/resp/resp_flush.h"
 #include "net/resp/resp_scripts.h"
@@ -20,57 +16,26 @@ ScriptCache& script_cache(DoorContext& door) {
   return *door.scripts;
 }
 
-std::expected<ScriptCall, std::string> parse_eval(const RespArgs& args, const std::string* cached,
-                                                  bool by_digest) {
-  static thread_local Rng seeds{std::uint64_t{std::random_device{}()} << 32 |
-                                std::random_device{}()};
-  const auto count = resp_number(args[2]);
-  if (!count) return not_a_number();
-  if (*count < 0) return resp_error("ERR Number of keys can't be negative");
-  if (*count > std::ssize(args) - 3) {
-    return resp_error("ERR Number of keys can't be greater than number of args");
-  }
-  if (by_digest && cached == nullptr) {
-    return resp_error("NOSCRIPT No matching script. Please use EVAL.");
-  }
-  const ByteView source = by_digest ? *cached : args[1];
-  const auto keys = args.begin() + 3;
-  return ScriptCall{.source = source,
-                    .keys = {keys, keys + *count},
-                    .arguments = {keys + *count, args.end()},
-                    .seed = seeds.next(),
-                    .received = Loop::clock().wall};
-}
-
 }  // namespace
 
 void RespSession::eval(const RespArgs& args, bool by_digest, Kind kind) {
   ScriptCache& cache = script_cache(context());
   const std::string* const cached = by_digest ? cache.find(args[1]) : nullptr;
+  std::optional<Refusal> refusal;
   if (cached == nullptr) {
-    auto refusal = context().handler.denied(caller(token_), StatusRequest{.needs_login = true});
-    if (refusal) return refuse(*std::move(refusal));
+    refusal = context().handler.denied(caller(token_), StatusRequest{.needs_login = true});
   }
-  auto call = parse_eval(args, cached, by_digest);
+  // The engine of a witness refuses a script like any other command, and names the data members.
+  if (refusal && refusal->reason != Reason::kWitness) return refuse(*std::move(refusal));
+  auto call = parse_eval(args, cached, by_digest && !refusal);
   if (!call) return run_local(args, [text = call.error()](RespWriter& out) { out.error(text); });
-  if (!by_digest) cache.add(call->source);
+  if (!by_digest && !refusal) cache.add(call->source);
   call->read_only = kind == Kind::kRead;
   call->protocol = version_;
-  RespPlan plan;
-  plan.ask.success.push_back({call->request()});
-  plan.say = [this](RespWriter& out, TxnResult& txn) {
-    const auto& result = std::get<DataResult>(txn.responses.at(0).result);
-    if (const auto* error = std::get_if<DataError>(&result.value)) return out.error(error->text);
-    const auto& parts = std::get<std::vector<DataResult>>(result.value);
-    const auto part = [&](std::size_t i) -> ByteView {
-      return std::get<std::string>(parts.at(i).value);
-    };
-    out.raw(part(0));
-    for (std::size_t i = 1; i < parts.size(); i += 2) {
-      if (check_publish(context().handler, caller(token_), part(i))) continue;
-      broker().publish(part(i), part(i + 1));
-    }
-  };
+  RespPlan plan = plan_script(*call, [this](ByteView channel, ByteView payload) {
+    if (!check_publish(context().handler, caller(token_), channel))
+      broker().publish(channel, payload);
+  });
   if (!multi_) return run_plan(std::move(plan), kind);
   if (by_digest) queued_bytes_ += call->source.size();
   queue(std::move(plan), kind, args);

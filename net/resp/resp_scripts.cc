@@ -3,10 +3,15 @@
 #include <openssl/sha.h>
 
 #include <array>
+#include <random>
+#include <utility>
+#include <variant>
 
 #include "core/util/ascii.h"
 #include "core/util/check.h"
 #include "core/util/hex.h"
+#include "core/util/random.h"
+#include "net/io/uv_loop.h"
 
 namespace capstan::net {
 
@@ -16,6 +21,44 @@ std::string sha1_hex(ByteView bytes) {
                            digest.data()) != nullptr;
   CAPSTAN_ASSERT(hashed);
   return capstan::hex({reinterpret_cast<const char*>(digest.data()), digest.size()});
+}
+
+std::expected<ScriptCall, std::string> parse_eval(const RespArgs& args, const std::string* cached,
+                                                  bool by_digest) {
+  static thread_local Rng seeds{std::uint64_t{std::random_device{}()} << 32 |
+                                std::random_device{}()};
+  const auto count = resp_number(args[2]);
+  if (!count) return not_a_number();
+  if (*count < 0) return resp_error("ERR Number of keys can't be negative");
+  if (*count > std::ssize(args) - 3) {
+    return resp_error("ERR Number of keys can't be greater than number of args");
+  }
+  if (by_digest && cached == nullptr) {
+    return resp_error("NOSCRIPT No matching script. Please use EVAL.");
+  }
+  const ByteView source = by_digest ? *cached : args[1];
+  const auto keys = args.begin() + 3;
+  return ScriptCall{.source = source,
+                    .keys = {keys, keys + *count},
+                    .arguments = {keys + *count, args.end()},
+                    .seed = seeds.next(),
+                    .received = Loop::clock().wall};
+}
+
+RespPlan plan_script(const ScriptCall& call, ScriptPublisher publish) {
+  RespPlan plan;
+  plan.add<DataRequest>() = call.request();
+  plan.say = [publish = std::move(publish)](RespWriter& out, TxnResult& txn) {
+    const auto& result = std::get<DataResult>(txn.responses.at(0).result);
+    if (const auto* error = std::get_if<DataError>(&result.value)) return out.error(error->text);
+    const auto& parts = std::get<std::vector<DataResult>>(result.value);
+    const auto part = [&](std::size_t i) -> ByteView {
+      return std::get<std::string>(parts.at(i).value);
+    };
+    out.raw(part(0));
+    for (std::size_t i = 1; i < parts.size(); i += 2) publish(part(i), part(i + 1));
+  };
+  return plan;
 }
 
 std::string ScriptCache::add(ByteView source) {
@@ -33,7 +76,8 @@ std::string ScriptCache::add(ByteView source) {
 }
 
 const std::string* ScriptCache::find(ByteView digest) {
-  const auto found = by_digest_.find(ascii_lower(digest));
+  auto found = by_digest_.find(digest);
+  if (found == by_digest_.end()) found = by_digest_.find(ascii_lower(digest));
   if (found == by_digest_.end()) return nullptr;
   scripts_.splice(scripts_.begin(), scripts_, found->second);
   return &scripts_.front().source;

@@ -1,4 +1,4 @@
-// The scripts that a node knows by their SHA-1, for EVALSHA and SCRIPT.
+// The plan of EVAL, and the scripts that a node knows by their SHA-1.
 //
 // A request carries the whole script, so the cache is neither replicated nor stored. As with Redis,
 // a client loads a script again when it gets NOSCRIPT.
@@ -12,10 +12,20 @@
 #include <string>
 
 #include "core/util/types.h"
+#include "datatypes/script_call.h"
+#include "net/resp/resp_commands.h"
 
 namespace capstan::net {
 
 std::string sha1_hex(ByteView bytes);
+
+// `cached` is the source for a call by digest, or null. The result refers to the arguments.
+std::expected<ScriptCall, std::string> parse_eval(const RespArgs& args,
+                                                  const std::string* cached = nullptr,
+                                                  bool by_digest = false);
+// The plan passes the script's messages to `publish` when it writes the reply.
+using ScriptPublisher = std::function<void(ByteView channel, ByteView payload)>;
+RespPlan plan_script(const ScriptCall& call, ScriptPublisher publish);
 
 class ScriptCache {
  public:

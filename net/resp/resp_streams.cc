@@ -57,8 +57,12 @@ std::span<const RespCommand> stream_commands() {
   return kTable;
 }
 
+std::string report_time(Micros unix_time) {
+  return "now=" + std::to_string(unix_time / kMillisecond);
+}
+
 Planned plan_stream_report(const RespArgs& args) {
-  const std::string now = std::to_string(Loop::clock().wall / kMillisecond);
+  const std::string now = report_time(Loop::clock().wall);
   RespArgs timed = args;
   timed.push_back(now);
   return streams::plan_nested(timed);

@@ -13,6 +13,7 @@ std::span<const RespCommand> stream_commands();
 
 // XINFO and XPENDING. The data command ends with this node's time.
 Planned plan_stream_report(const RespArgs& args);
+std::string report_time(Micros unix_time);
 // XREAD and XREADGROUP.
 Planned plan_stream_read(const RespArgs& args);
 std::expected<PopCommand, std::string> parse_stream_read(const RespArgs& args);

@@ -8,6 +8,19 @@
 #include "net/resp/resp_streams.h"
 
 namespace capstan::net::script {
+namespace {
+
+constexpr const char* kNotAllowed = "ERR This Redis command is not allowed from script";
+
+// Redis 7.0 lets BLMPOP and BZMPOP return at once, and refuses the other commands that could block.
+std::optional<std::string> blocking_error(const RespCommand& command, const RespArgs& args) {
+  if (!is_blocking(command) || command.name.ends_with("mpop")) return std::nullopt;
+  if (command.plan != plan_stream_read) return kNotAllowed;
+  if (const auto read = parse_stream_read(args); !read || !read->waits) return std::nullopt;
+  return "ERR " + std::string(args[0]) + " command is not allowed with BLOCK option from scripts";
+}
+
+}  // namespace
 
 ByteView RedisCalls::run(const RespArgs& args) {
   reply_.clear();
@@ -42,20 +55,20 @@ void RedisCalls::dispatch(const RespArgs& args, RespWriter& out) {
   if (name == "ping" && args.size() == 1) return out.simple("PONG");
   if (name == "ping" || name == "echo") return out.bulk(args[1]);
   if (name == "select" && args[1] == "0") return out.simple("OK");
-  if (name != "time") return out.error("ERR This Redis command is not allowed from script");
+  if (name != "time") return out.error(kNotAllowed);
   out.array(2);
   out.bulk(std::to_string(host_.now() / kSecond));
   out.bulk(std::to_string(host_.now() % kSecond));
 }
 
 void RedisCalls::run_plan(const RespCommand& command, const RespArgs& args, RespWriter& out) {
+  if (const auto error = blocking_error(command, args)) return out.error(*error);
   Planned plan = command.plan(args);
   if (!plan) return out.error(plan.error());
   if (command.plan == plan_random) {
     std::get<DataRequest>(plan->ask.success.front().op).args[2] = std::to_string(seeds_.next() / 2);
   } else if (command.plan == plan_stream_report) {
-    std::get<DataRequest>(plan->ask.success.front().op).args.back() =
-        std::to_string(host_.now() / kMillisecond);
+    std::get<DataRequest>(plan->ask.success.front().op).args.back() = report_time(host_.now());
   }
   auto result = host_.call(std::move(plan->ask));
   result ? plan->say(out, *result) : out.error(result.error());
