@@ -12,6 +12,14 @@ namespace {
 // A key that disappears without a tombstone of its own gets one under this name.
 std::string deletion_mark(ByteView key) { return generation_name(key) + 'd'; }
 
+// As in Redis, WATCH sees only the creation of a stream, its entries and its deletion.
+Revision watched_revision(const Table& table, ByteView row, Revision current) {
+  const ByteView collection = collection_prefix(row);
+  const bool is_metadata = collection.back() == static_cast<char>(DataType::kStream) &&
+                           !row.substr(collection.size()).starts_with('e');
+  return is_metadata && tally_of(table, collection) > 0 ? revision_of(table, collection) : current;
+}
+
 }  // namespace
 
 Revision MvccData::last_change(const std::string& key) const {
@@ -109,7 +117,8 @@ void MvccData::derive(const std::string& name, const std::optional<std::string>&
   } else if (has(name)) {
     was.emplace();
   }
-  element_changed(mvcc_.table(), name, was, value, next(mvcc_.facts().revision));
+  element_changed(mvcc_.table(), name, was, value,
+                  watched_revision(table(), name, next(mvcc_.facts().revision)));
   if (is_expiry(name)) mvcc_.moments().changed(value);
   events.changed(table(), name, was.has_value(), how);
 }

@@ -88,6 +88,20 @@ def random_commands_agree_with_redis(node, seed):
     assert_equal([name for name in names if succeeded[name.encode()] < 10], [])
 
 
+@node_case(on="cp")
+def watch_sees_the_same_changes_as_in_redis(node):
+    changes = """xgroup create s g 0 mkstream; xadd s 1 f v; xreadgroup group g c streams s >;
+        xclaim s g d 0 1; xautoclaim s g e 0 0; xack s g 1; xgroup create s h 0; xgroup setid s h $;
+        xgroup createconsumer s h c; xgroup delconsumer s h c; xgroup destroy s h; xsetid s 5;
+        xadd s 6 f v; xdel s 6; xdel s 6; xtrim s maxlen 0; xadd s maxlen 0 7 f v; copy s t;
+        rename t s; expire s 1000; del s"""
+    with redis_server() as port, closing(Connection(port)) as redis, \
+            closing(Connection(node.port)) as capstan:
+        for change in changes.encode().split(b";"):
+            batch = [[b"watch", b"s"], change.split(), [b"multi"], [b"exec"]]
+            assert_equal((change, capstan.pipeline(batch)[3]), (change, redis.pipeline(batch)[3]))
+
+
 def block(node, *words):
     def blocked():
         return node.redis("CLIENT", "LIST").count("flags=b")
