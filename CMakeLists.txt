@@ -37,8 +37,11 @@ foreach(part cjson bitop c++)
   find_library(LUA_ARCHIVE_${part} liblua5.1-${part}.a REQUIRED)
   target_link_libraries(capstan_lua INTERFACE ${LUA_ARCHIVE_${part}})
 endforeach()
-# See net/script/lua_math.cc.
-target_link_libraries(capstan_lua INTERFACE -Wl,--wrap=__sprintf_chk,-u,__wrap___sprintf_chk)
+# See net/script/lua_math.cc and net/script/lua_charges.cc.
+foreach(name __sprintf_chk strcoll _Z10luaO_str2dPKcPd _Z12luaS_newlstrP9lua_StatePKcm
+    _Z9luaH_nextP9lua_StateP5TableP10lua_TValue _Z12luaD_precallP9lua_StateP10lua_TValuei)
+  target_link_libraries(capstan_lua INTERFACE -Wl,--wrap=${name},-u,__wrap_${name})
+endforeach()
 find_path(MSGPACK_INCLUDE msgpack/unpack.hpp REQUIRED)  # header-only
 pkg_check_modules(YAML REQUIRED IMPORTED_TARGET yaml-cpp)
 find_package(absl REQUIRED)

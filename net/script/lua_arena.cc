@@ -51,6 +51,11 @@ LuaArena::Header& LuaArena::header() const { return *reinterpret_cast<Header*>(b
 
 std::size_t LuaArena::used() const { return header().used; }
 
+bool LuaArena::contains(const void* address) const {
+  return reinterpret_cast<std::uintptr_t>(address) - reinterpret_cast<std::uintptr_t>(base_) <
+         kBytes;
+}
+
 // A member that is out of memory must stop, because the others run the script to its end.
 void LuaArena::commit(std::size_t bytes) {
   if (bytes <= committed_) return;

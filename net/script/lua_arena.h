@@ -27,6 +27,7 @@ class LuaArena {
   void* resize(void* block, std::size_t before, std::size_t after, std::size_t limit);
   // Includes freed blocks, which only an allocation of a similar size can reuse.
   std::size_t used() const;
+  bool contains(const void* address) const;
 
   std::string image() const { return {base_, used()}; }
   void restore(ByteView image);

@@ -86,7 +86,7 @@ std::uint64_t format_cost(lua_State* lua) {
 }
 
 int compare_counted(lua_State* lua) {
-  LuaSandbox::of(lua).charge(16 + text_cost(lua));
+  LuaSandbox::of(lua).charge(16);
   if (lua_isnil(lua, lua_upvalueindex(1))) {
     lua_pushboolean(lua, lua_lessthan(lua, 1, 2));
   } else {

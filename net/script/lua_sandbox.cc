@@ -16,10 +16,14 @@ constexpr std::uint64_t kStepsMax = 100'000'000, kStepsPerUnit = 32, kHookInterv
 constexpr std::size_t kMemoryMax = std::size_t{64} << 20, kCacheBytesMax = std::size_t{16} << 20;
 constexpr std::size_t kKiB = 1024;
 constexpr const char* kTooLong =
-    "refused: the script exceeds the limit of 100000000 instructions. Not applied.";
+    "refused: the script exceeds the limit of 100000000 instructions. Not applied. Library calls "
+    "and string operations count by their work, and each instruction counts once more per MiB of "
+    "the largest table or string.";
 constexpr const char* kTooLarge =
     "refused: the script exceeds the memory limit of 64 MiB. Not applied.";
 constexpr const char* kTooDeep = "refused: the script exceeds the call depth limit. Not applied.";
+
+constinit thread_local LuaSandbox* first_borrowed = nullptr;
 
 std::vector<std::unique_ptr<LuaSandbox>>& idle_sandboxes() {
   thread_local std::vector<std::unique_ptr<LuaSandbox>> idle;
@@ -41,6 +45,11 @@ int open_libraries(lua_State* lua) {
   for (const char* name : {"KEYS", "ARGV"}) {
     lua_newtable(lua);
     lua_setglobal(lua, name);
+  }
+  // Most runs need these strings, so the image keeps them.
+  for (const char* name : {"OK", "ok", "err", "double", "map", "set"}) {
+    lua_pushboolean(lua, 1);
+    lua_setfield(lua, LUA_REGISTRYINDEX, name);
   }
   lua_newtable(lua);
   for (const char* event : {"__index", "__newindex"}) {
@@ -64,15 +73,19 @@ LuaSandbox::LuaSandbox() {
 
 std::unique_ptr<LuaSandbox, LuaSandbox::Return> LuaSandbox::borrow() {
   auto& idle = idle_sandboxes();
-  if (idle.empty()) return {new LuaSandbox(), Return()};
-  std::unique_ptr<LuaSandbox, Return> sandbox(idle.back().release());
-  idle.pop_back();
+  std::unique_ptr<LuaSandbox, Return> sandbox(idle.empty() ? new LuaSandbox()
+                                                           : idle.back().release());
+  if (!idle.empty()) idle.pop_back();
+  sandbox->next_borrowed_ = std::exchange(first_borrowed, sandbox.get());
   return sandbox;
 }
 
 void LuaSandbox::Return::operator()(LuaSandbox* sandbox) const {
   constexpr std::size_t kIdleMax = 2;
   std::unique_ptr<LuaSandbox> owned(sandbox);
+  LuaSandbox** link = &first_borrowed;
+  while (*link != sandbox) link = &(*link)->next_borrowed_;
+  *link = sandbox->next_borrowed_;
   owned->redis = nullptr;
   owned->arena_.release();
   if (idle_sandboxes().size() < kIdleMax) idle_sandboxes().push_back(std::move(owned));
@@ -82,6 +95,13 @@ LuaSandbox& LuaSandbox::of(lua_State* lua) {
   void* self = nullptr;
   lua_getallocf(lua, &self);
   return *static_cast<LuaSandbox*>(self);
+}
+
+LuaSandbox* LuaSandbox::running_at(const void* address) {
+  for (LuaSandbox* each = first_borrowed; each != nullptr; each = each->next_borrowed_) {
+    if (each->redis != nullptr && each->arena_.contains(address)) return each;
+  }
+  return nullptr;
 }
 
 // ---- Loading ------------------------------------------------------------------------------------
@@ -101,9 +121,7 @@ std::expected<LuaSandbox::Compiled, std::string> LuaSandbox::compile(ByteView so
   lua_gc(lua_, LUA_GCCOLLECT, 0);
   lua_gc(lua_, LUA_GCSETPAUSE, pause);
   set_hook();
-  return Compiled{std::string(source),
-                  arena_.image(),
-                  {.longest_text = run_.longest_text, .largest_block = run_.largest_block}};
+  return Compiled{std::string(source), arena_.image(), {.largest_block = run_.largest_block}};
 }
 
 std::expected<lua_State*, std::string> LuaSandbox::load(ByteView source) {
@@ -171,25 +189,24 @@ void* LuaSandbox::allocate(void* self, void* block, std::size_t before, std::siz
   if (moved == nullptr || sandbox.arena_.used() > kMemoryMax) run.stopped = kTooLarge;
   run.steps += 4 + after / 32;
   run.unpaced += 4 + after / 32;
-  // The sizes of a new string and of the buffer that built it differ by an odd number.
-  sandbox.note_size(after % 4 != 0 ? run.longest_text : run.largest_block, after);
+  if (after > run.largest_block) sandbox.set_largest_block(after);
   return moved;
 }
 
-void LuaSandbox::note_size(std::size_t& largest, std::size_t bytes) {
-  if (bytes <= largest) return;
+void LuaSandbox::set_largest_block(std::size_t bytes) {
   const std::uint64_t before = worst_instruction();
-  largest = bytes;
+  run_.largest_block = bytes;
   if (lua_ != nullptr && worst_instruction() != before) set_hook();
 }
 
-// In steps. One instruction can compare the longest string, or search the largest table.
+// In steps. One instruction can search the largest table.
 std::uint64_t LuaSandbox::worst_instruction() const {
-  return 1 + kStepsPerUnit * (run_.longest_text / (4 * kKiB) + run_.largest_block / (64 * kKiB));
+  return 1 + kStepsPerUnit * (run_.largest_block / (64 * kKiB));
 }
 
 void LuaSandbox::set_hook() {
-  const std::uint64_t interval = kStepsPerUnit * kHookInterval / worst_instruction();
+  const std::uint64_t interval =
+      run_.stopped != nullptr ? 1 : kStepsPerUnit * kHookInterval / worst_instruction();
   lua_sethook(lua_, count_instructions, LUA_MASKCOUNT,
               static_cast<int>(std::clamp<std::uint64_t>(interval, 1, kHookInterval)));
 }
@@ -200,12 +217,21 @@ void LuaSandbox::count_instructions(lua_State* lua, lua_Debug* /*frame*/) {
   Run& run = sandbox.run_;
   const auto count = static_cast<std::uint64_t>(lua_gethookcount(lua));
   run.unpaced += count * (sandbox.worst_instruction() - 1);
-  sandbox.charge(count * (1 + run.longest_text / (4 * kKiB) + run.largest_block / (1024 * kKiB)));
+  sandbox.charge(count * (1 + run.largest_block / (1024 * kKiB)));
 }
 
 void LuaSandbox::charge(std::uint64_t steps) {
-  run_.steps += std::min(steps, kStepsMax + 1);
-  if (run_.steps > kStepsMax || run_.stopped != nullptr) stop(kTooLong);
+  charge_later(steps);
+  if (run_.stopped != nullptr) stop(kTooLong);
+}
+
+void LuaSandbox::charge_later(std::uint64_t steps) {
+  steps = std::min(steps, kStepsMax + 1);
+  run_.steps += steps;
+  if (run_.steps > kStepsMax && run_.stopped == nullptr) {
+    run_.stopped = kTooLong;
+    set_hook();
+  }
   run_.unpaced += steps;
   const std::size_t units = run_.unpaced / kStepsPerUnit;
   run_.unpaced %= kStepsPerUnit;
@@ -213,9 +239,14 @@ void LuaSandbox::charge(std::uint64_t steps) {
   SlicedTask::count_work(units);
 }
 
+// A lookup can compare the text with every string of its hash chain.
+void LuaSandbox::charge_string(std::size_t bytes, std::size_t chain_length) {
+  run_.longest_chain = std::max(run_.longest_chain, chain_length);
+  charge_later((4 + bytes / 32) * (1 + run_.longest_chain / 8));
+}
+
 void LuaSandbox::push_text(ByteView text) {
-  charge(4 + text.size() / 32);
-  note_size(run_.longest_text, text.size());
+  charge(4);
   lua_pushlstring(lua_, text.empty() ? "" : text.begin(), text.size());
 }
 

@@ -33,6 +33,8 @@ class LuaSandbox {
   // Takes an idle sandbox of this thread. Several groups can each have a suspended script.
   static std::unique_ptr<LuaSandbox, Return> borrow();
   static LuaSandbox& of(lua_State* lua);
+  // The sandbox whose running script owns this memory, or null.
+  static LuaSandbox* running_at(const void* address);
 
   // Starts a run, with the script as the only value on the stack. The error is the compiler's.
   std::expected<lua_State*, std::string> load(ByteView source);
@@ -42,6 +44,9 @@ class LuaSandbox {
 
   // One step is about one instruction. This raises a Lua error at a limit.
   void charge(std::uint64_t steps);
+  // For callers that cannot fail. The next instruction raises the error.
+  void charge_later(std::uint64_t steps);
+  void charge_string(std::size_t bytes, std::size_t chain_length);
   // Raises an error that ends the run. `refusal` is a constant.
   int stop(const char* refusal);
   const char* stopped() const { return run_.stopped; }
@@ -56,7 +61,7 @@ class LuaSandbox {
  private:
   struct Run {
     std::uint64_t steps = 0, unpaced = 0;
-    std::size_t units = 0, longest_text = 0, largest_block = 0;
+    std::size_t units = 0, longest_chain = 0, largest_block = 0;
     const char* stopped = nullptr;
     int error_line = 0;
     bool overdraft = false;
@@ -70,11 +75,12 @@ class LuaSandbox {
   static void* allocate(void* self, void* block, std::size_t before, std::size_t after);
   static void count_instructions(lua_State* lua, lua_Debug* frame);
   static int note_error(lua_State* lua);
-  void note_size(std::size_t& largest, std::size_t bytes);
+  void set_largest_block(std::size_t bytes);
   std::uint64_t worst_instruction() const;
   void set_hook();
   std::expected<Compiled, std::string> compile(ByteView source);
 
+  LuaSandbox* next_borrowed_ = nullptr;  // of this thread
   LuaArena arena_;
   Run run_;
   lua_State* lua_ = nullptr;

@@ -44,9 +44,10 @@ std::string recordable(const std::string& key) {
 
 void add_asked_command(const DataRequest& data, std::vector<IncidentLog::Asked>& out) {
   const DataCommand* command = command_of(data);
-  if (command == nullptr || command->added_key() >= data.args.size()) return;
+  if (command == nullptr) return;
   const std::string_view name = command->name;
-  const std::string& key = data.args[std::max<std::size_t>(command->added_key(), 1)];
+  const std::size_t position = std::max<std::size_t>(command->added_key(), 1);
+  const std::string key = position < data.args.size() ? data.args[position] : "";  // of a script
   if (command->kind == DataCommand::Kind::kReads || (name == "getex" && data.args.size() == 2)) {
     return out.push_back({"get", key});
   }

@@ -18,6 +18,14 @@ return {redis.call('zrange', 'z', 0, -1, 'withscores'), redis.call('lpop', 'none
 return {redis.call('spop', 's'), redis.call('ping'), #redis.call('time'), redis.call('ttl', 'k')}
 return {redis.pcall('nothing'), redis.pcall('get'), redis.pcall(), redis.pcall('get', {})}
 return {redis.pcall('multi'), redis.pcall('eval', 'return 1', 0), redis.call('publish', 'c', 'm')}
+return redis.call('blpop', 'none', 0)
+return {redis.pcall('brpop', 'l', 0), redis.pcall('bzpopmin', 'l', 0), redis.pcall('wait', 0, 0)}
+return {redis.pcall('brpoplpush', 'l', 'm', 0), redis.pcall('blmove', 'l', 'm', 'left', 'left', 0)}
+return {redis.call('blmpop', 0, 1, 'none', 'left'), redis.call('bzmpop', 0, 1, 'none', 'min')}
+return redis.pcall('XREAD', 'block', 0, 'streams', 'x', 0)
+return redis.pcall('xreadgroup', 'group', 'g', 'c', 'block', 0, 'streams', 'x', '>')
+local a = ('x'):rep(4e6) for i = 1, 1e6 do end return {#a, a < a .. 'y', 'a\0b' < 'a\0c', 'a' < 'B'}
+local t, n = {}, 0 for i = -1e5, 1e5 do t[i] = 1 end for _ in pairs(t) do n = n + 1 end return n
 return {redis.sha1hex(''), redis.replicate_commands(), redis.LOG_WARNING, redis.REPL_ALL}
 error('boom')
 error({err='MINE boom'})
@@ -54,7 +62,12 @@ EXCESSIVE = [line.split(": ", 1) for line in r"""
 instructions: while true do pcall(function() while true do end end) end
 instructions: return ('a'):rep(60):find(('a*'):rep(20) .. 'b')
 instructions: return (''):rep(1e9)
-instructions: local a = ('x'):rep(4e6) for i = 1, 1e6 do end
+instructions: local a = ('x'):rep(4e6) local b = a .. 'y' while a < b do end
+instructions: local a = ('\0'):rep(4e6) local b = a .. 'y' while a < b do end
+instructions: local a = ('0'):rep(4e6) while a + 0 == 0 do end
+instructions: local a = ('x'):rep(4e6) while a .. 'y' do end
+instructions: local t = {} for i = 1, 1e6 do t[i] = i end while true do t[next(t)] = nil end
+instructions: local function f(...) while type(...) do end end f(('x'):rep(7000):byte(1, -1))
 memory: local t = {} xpcall(function() while true do t = {t, t, t, t} end end, type)
 memory: local s = 'x' while true do s = s .. s .. s .. s end
 call depth: local function f() return 1 + f() end pcall(f)

@@ -1,6 +1,7 @@
 """Lua scripts: replies as in Redis 7.0, isolation, limits, determinism, keyspaces and users."""
 
 import hashlib
+import json
 import random
 import time
 from concurrent.futures import ThreadPoolExecutor
@@ -104,6 +105,7 @@ def a_script_over_a_limit_applies_nothing(cluster, placement):
     allow_writes(cluster, placement)
     for limit, script in EXCESSIVE:
         assert_error(evaluate(node, "redis.call('incr', KEYS[1]) " + script, ["k"]), limit)
+    assert_error(evaluate(node, "return (''):rep(1e9)"), "once more per MiB")
     assert_equal(node.redis("INCR", "k"), 1)
     cluster.crash_and_restart()
     eventually_equal(lambda: node.redis("GET", "k"), "1")
@@ -114,7 +116,7 @@ def long_scripts_cause_no_election(cluster):
     leader = cluster.leader()
     term = leader.status()["term"]
     leader.pipeline([("EVAL", "for i = 1, 1e5 do end", 0)] * 1500, check=False)
-    leader.pipeline([("EVAL", script, 0) for _, script in EXCESSIVE[:2]], check=False)
+    leader.pipeline([("EVAL", script, 0) for _, script in EXCESSIVE[:5]], check=False)
     for node in cluster.nodes:
         wait_until(lambda: node.redis("SET", "k", "v"), "the scripts to end")
         assert_equal(node.status()["term"], term)
@@ -123,7 +125,7 @@ def long_scripts_cause_no_election(cluster):
 @cluster_case(on="cp")
 def every_member_and_every_replay_get_the_same_result(cluster):
     """The recorded text is part of the log format. A change needs a new cluster version."""
-    recorded = ("9 5 4 7 3 6 1 8 11 2 10 12|table: 0x0000a710|nannan|"
+    recorded = ("11 4 9 5 7 3 12 8 1 2 10 6|table: 0x0000a920|nannan|"
                 "nan 1.0290057594210951 -0.85220084976718879 0|767521791")
     n1, n2, _ = cluster.nodes
     assert_equal(evaluate(n2, VARIABLE, name="EVAL_RO"), recorded)
@@ -232,6 +234,30 @@ def scripts_and_streams_need_cluster_version_3(node):
     for flag in ("--scripts=write", "--types=stream"):
         refused = node.cli("keyspace", "create", "k/", "--mode=cp", flag, check=False)
         assert "cluster version 3" in refused.stderr, refused
+
+
+@cluster_case(on="cp", flags=["--witness=n3"], start=False)
+def a_witness_answers_a_script_like_any_data_command(cluster):
+    cluster.start(wait=False)
+    n1, _, witness = cluster.nodes
+    witness.wait_ready()
+    eventually_equal(lambda: evaluate(n1, SET, ["k"], "k"), "OK")
+    for name in ("EVAL", "EVAL_RO", "EVALSHA"):
+        eventually_equal(lambda: str(evaluate(witness, GET, ["k"], "k", name=name)),
+                         str(witness.redis("GET", "k", check=False)))
+
+
+@cluster_case(on="cp", flags=["--record"])
+def a_recording_has_scripts_without_their_text(cluster):
+    node = cluster.nodes[0]
+    for name, keys in [("EVAL", ["k"]), ("EVAL", []), ("EVAL_RO", [])]:
+        assert_equal(evaluate(node, "return 'secret'", keys, "secret", name=name), "secret")
+    cluster.stop()
+    text = "".join(path.read_text() for path in node.data.glob("*.jsonl"))
+    requests = [(x["op"], x["key"]) for x in map(json.loads, text.splitlines()) if "op" in x]
+    assert_equal(requests[-3:], [("put", "k"), ("put", ""), ("get", "")])
+    assert "secret" not in text
+    cluster.run("replay", str(node.data), "--as=cp,ap")
 
 
 main()
