@@ -7,6 +7,7 @@
 
 #include "core/util/check.h"
 #include "engine/request_cost.h"
+#include "engine/write_timeout.h"
 
 namespace capstan::cp {
 namespace {
@@ -37,6 +38,7 @@ std::optional<Refusal> Proposals::add(const Request& request, const Who& who,
               request.timeout > 0 ? now + request.timeout : 0};
   if (auto no = encode(request, who, write)) return no;
   write.answer = std::move(answer);
+  write.until_decided = request.timeout == kUntilDecided;
   writes_.emplace_hint(writes_.end(), last_sequence_, std::move(write));
   queue_.push_back(last_sequence_);
   return std::nullopt;
@@ -198,6 +200,7 @@ void Proposals::resend(bool all) {
 // The caller sorts the queue afterwards.
 void Proposals::requeue(Writes::value_type& write) {
   write.second.offered = {};
+  if (write.second.overdue) return;  // tick() refuses it
   queue_.push_back(write.first);
   leases_.require_time();  // the write may need either
   leases_.require_stamps();
@@ -265,10 +268,12 @@ void Proposals::tick() {
     return;
   }
   for (auto at = writes_.begin(); at != writes_.end();) {
-    const Write& write = at->second;
-    const bool late = ctx_.now.monotonic >= write.deadline;
+    Write& write = at->second;
+    const bool late = write.overdue || ctx_.now.monotonic >= write.deadline;
     if (write.offered && (late || quorum_.lost_for() >= kGrace)) {
-      at = finish(at, unknown(*at, late ? Reason::kTimeout : Reason::kLeaderLost));
+      write.overdue = true;
+      const Reason reason = late ? Reason::kTimeout : Reason::kLeaderLost;
+      at = write.until_decided ? std::next(at) : finish(at, unknown(*at, reason));
     } else if (!write.offered &&
                (late || quorum_.lost() || quorum_.gives_up_on_leader(write.since))) {
       const Reason reason = late ? Reason::kTimeout : Reason::kNoLeader;

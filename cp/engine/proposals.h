@@ -45,6 +45,8 @@ class Proposals {
     Micros client_deadline = 0;  // not capped by the server; 0: none
     Term offered = {};           // 0: queued
     bool joint = false;          // its joint configuration is applied, so it will complete
+    bool until_decided = false;  // engine/write_timeout.h
+    bool overdue = false;        // it would otherwise have been answered as `unknown`
   };
 
   Proposals(const Context& ctx, const QuorumMonitor& quorum, LeaseClock& leases,

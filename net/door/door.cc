@@ -15,6 +15,7 @@
 #include "net/io/uv_tcp.h"
 #include "net/io/uv_timer.h"
 #include "net/pubsub/broker.h"
+#include "net/resp/resp_pop_returns.h"
 #include "net/resp/resp_commands.h"
 #include "net/resp/resp_server.h"
 
@@ -511,6 +512,7 @@ void DoorImpl::tick() {
   for (auto& [key, connection] : connections_) connection->tick();
   context_.budget.tick();
   context_.leader_waits->tick(context_.now);
+  if (context_.pop_returns) context_.pop_returns->tick();
   if (!closing_) return;
   if (context_.now >= close_by_) connections_.clear();
   if (connections_.empty()) finish_close();

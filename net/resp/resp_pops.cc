@@ -9,6 +9,7 @@
 #include <utility>
 #include <variant>
 
+#include "datatypes/data_command.h"
 #include "datatypes/data_elements.h"
 #include "datatypes/element.h"
 #include "net/resp/resp_data.h"
@@ -110,11 +111,6 @@ void flatten(const DataResult& result, std::vector<const DataResult*>& out) {
   for (const DataResult& one : *all) flatten(one, out);
 }
 
-void write_scalar(RespWriter& out, const DataResult& result) {
-  const auto* score = std::get_if<double>(&result.value);
-  score != nullptr ? out.real(*score) : out.bulk(std::get<std::string>(result.value));
-}
-
 constexpr auto kWrite = RespCommand::Kind::kWrite;
 constexpr std::array kTable = std::to_array<RespCommand>({
     {"blmove", 6, kWrite, 1, 2, 1, plan_pop},
@@ -158,6 +154,22 @@ TxnRequest PopCommand::request() const {
   return txn;
 }
 
+std::optional<DataRequest> PopCommand::undo(const DataResult& result) const {
+  std::vector<const DataResult*> parts;
+  pops::flatten(result, parts);
+  if (parts.size() < 2) return std::nullopt;
+  const char* const push = is_word(before_keys[1], "left") ? "lpush" : "rpush";
+  DataRequest out{{sorted_set ? "zadd" : push, std::get<std::string>(parts[0]->value)}};
+  if (sorted_set) out.args.emplace_back("nx");
+  // In reverse, each score also precedes its member.
+  for (std::size_t i = parts.size() - 1; i > 0; --i) {
+    const auto* score = std::get_if<double>(&parts[i]->value);
+    out.args.push_back(score != nullptr ? score_text(*score)
+                                        : std::get<std::string>(parts[i]->value));
+  }
+  return out;
+}
+
 void PopCommand::write_reply(RespWriter& out, const DataResult& result) const {
   if (format == Format::kStreams) return write_stream_read(out, result);
   if (const auto* error = std::get_if<DataError>(&result.value)) return out.error(error->text);
@@ -166,12 +178,13 @@ void PopCommand::write_reply(RespWriter& out, const DataResult& result) const {
   }
   std::vector<const DataResult*> parts;
   pops::flatten(result, parts);
+  const DataCommand& command = *find_data_command(before_keys[0]);
   if (format == Format::kFlat) out.array(parts.size());
   if (format == Format::kNested) out.array(2);
   for (std::size_t i = 0; i < parts.size(); ++i) {
     if (format == Format::kNested && i == 1) out.array((parts.size() - 1) / (sorted_set ? 2 : 1));
     if (format == Format::kNested && sorted_set && i % 2 == 1) out.array(2);
-    pops::write_scalar(out, *parts[i]);
+    write_result(out, *parts[i], command);
   }
 }
 

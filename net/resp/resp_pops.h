@@ -40,6 +40,10 @@ struct PopCommand {
   RequestOp size_of(const std::string& key) const;
   // Pops from all keys. Its result is nil if all are empty.
   TxnRequest request() const;
+  // False if the data stays on the server, as with BLMOVE and streams.
+  bool removes() const { return format == Format::kFlat || format == Format::kNested; }
+  // The write that puts the elements of a result back, if it has any. Requires removes().
+  std::optional<DataRequest> undo(const DataResult& result) const;
   void write_reply(RespWriter& out, const DataResult& result) const;
 };
 

@@ -7,7 +7,9 @@
 #include "core/storage/memtable.h"
 #include "core/util/check.h"
 #include "engine/request_traits.h"
+#include "engine/write_timeout.h"
 #include "net/resp/resp_batch.h"
+#include "net/resp/resp_pop_returns.h"
 #include "net/resp/resp_session.h"
 #include "net/service/reasons.h"
 
@@ -420,8 +422,14 @@ void RespSession::advance_blocked() {
     return abandon_blocked(deaf_ ? "UNBLOCKED the node is closing this connection"
                                  : "UNBLOCKED the client closed its connection");
   }
-  if (blocked_->is_waiting() && context().handler.has_lost_quorum() &&
-      context().handler.mode_of(blocked_->command().keys.front()) == Mode::kCp) {
+  const auto is_cp = [this] {
+    return context().handler.mode_of(blocked_->command().keys.front()) == Mode::kCp;
+  };
+  if (pop_deadline_ && (context().now >= *pop_deadline_ || context().handler.has_lost_quorum())) {
+    fail_over(blocked_slot_);
+    return blocked_.reset();
+  }
+  if (blocked_->is_waiting() && context().handler.has_lost_quorum() && is_cp()) {
     return abandon_blocked("CLUSTERDOWN this node has no quorum");
   }
   if (blocked_->has_timed_out(context().now)) {
@@ -437,7 +445,7 @@ void RespSession::advance_blocked() {
   request.caller = caller(token_);
   request.consistency = consistency_;
   const bool writes = is_write(request.body);
-  context().handler.handle(std::move(request), [weak = weak_from_this(), writes](Reply&& reply) {
+  Answer deliver = [weak = weak_from_this(), writes](Reply&& reply) {
     const auto self = std::static_pointer_cast<RespSession>(weak.lock());
     if (self == nullptr) return;
     BlockedPop& pop = *self->blocked_;
@@ -458,7 +466,31 @@ void RespSession::advance_blocked() {
       return self->wake();
     }
     if (writes) self->wrote(std::move(reply));
-  });
+  };
+  if (fails_over_ && writes && blocked_->command().removes() && is_cp()) {
+    request.timeout = kUntilDecided;
+    constexpr Micros kPopTimeout = 5 * kSecond;
+    pop_deadline_ = context().now + kPopTimeout;
+    deliver = returning_elements(std::move(deliver));
+  }
+  context().handler.handle(std::move(request), std::move(deliver));
+}
+
+Answer RespSession::returning_elements(Answer deliver) {
+  auto& shared = context().pop_returns;
+  if (!shared) shared = std::make_shared<PopReturns>(context().handler);
+  return [weak = weak_from_this(), returns = shared, pop = blocked_->command(),
+          client = caller(token_), deliver = std::move(deliver)](Reply&& reply) mutable {
+    if (const auto self = weak.lock(); self && self->blocked_slot_ < self->end_slot_) {
+      self->pop_deadline_.reset();
+      return deliver(std::move(reply));
+    }
+    const auto* txn = std::get_if<TxnResult>(&reply.body);
+    if (!is_good(reply) || txn == nullptr) return;
+    if (auto push = pop.undo(std::get<DataResult>(txn->responses.back().result))) {
+      returns->add(*std::move(push), std::move(client));
+    }
+  };
 }
 
 void RespSession::abandon_blocked(std::string_view error) {

@@ -154,6 +154,8 @@ class RespSession final : public Session,
   // A blocking pop. It holds one slot, and later commands wait until it has its reply.
   void block(PopCommand command);
   void advance_blocked();
+  // Extends the answer to a pop, so that its elements return if the connection is closed first.
+  Answer returning_elements(Answer deliver);
   void unblock(const std::function<void(RespWriter&)>& write);
   // Ends the wait and the connection. The later commands may rely on its result, so none runs.
   void abandon_blocked(std::string_view error);
@@ -247,6 +249,7 @@ class RespSession final : public Session,
   std::vector<Compare> watched_;
   std::unique_ptr<BlockedPop> blocked_;
   std::uint64_t blocked_slot_ = 0;
+  std::optional<Micros> pop_deadline_;    // of a request for which the engine has none
   std::optional<Micros> yields_since_;    // the next command waits for blocked clients
   std::optional<RespListener> listener_;  // while it has subscribed to anything
   bool deaf_ = false;                     // nothing more is read: the last answer is on its way

@@ -25,6 +25,7 @@
 
 namespace capstan::net {
 
+class PopReturns;
 class RespSession;
 class ScriptCache;
 class WaitQueues;
@@ -46,6 +47,7 @@ struct DoorContext {
   std::shared_ptr<pubsub::Broker> broker = options.broker;
   std::map<std::int64_t, RespSession*> resp_sessions = {};  // by client ID
   std::shared_ptr<ScriptCache> scripts = {};
+  std::shared_ptr<PopReturns> pop_returns = {};
 
   // Bytes of incomplete requests are drawn from one budget. False: it is used up.
   bool take_buffer(std::size_t bytes) {

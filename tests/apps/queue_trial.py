@@ -68,9 +68,13 @@ class Library(contextlib.ExitStack):
 
     def result(self, windows):
         lost = self.outstanding()
+        # A fault can also catch a job that was acknowledged just before it.
+        lost_at = [when + 0.5 for job, when in self.events("acknowledged") if job in lost]
         return {"acknowledged": len(self.jobs("acknowledged")),
                 "lost_live": sum(job % 2 == 0 for job in lost),
                 "lost_backlog": sum(job % 2 == 1 for job in lost),
+                "lost_in_kills": sum(start < when < end for when in lost_at
+                                     for start, end in windows["kill"]),
                 "duplicates": len(self.events("completed")) - len(self.jobs("completed")),
                 "restarts": self.restarts,
                 "pauses": {fault: [round(self.longest_pause(*span), 3) for span in spans]

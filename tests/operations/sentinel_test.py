@@ -175,4 +175,29 @@ def a_witness_names_the_leader_and_is_not_a_master():
         assert "failover=1" in primary.redis("CLIENT", "LIST")
 
 
+@cluster_case(on="cp", flags=["--redis-failover", "--heartbeat-interval=100",
+                              "--election-timeout=1000"])
+def a_pop_that_commits_after_its_connection_closed_is_returned(cluster):
+    leader = cluster.leader()
+    followers = cluster.others(leader)
+    leader.pipeline([("RPUSH", "l", "a", "b", "c", "d"), ("ZADD", "z", 0.1, "a", 2, "b")])
+    reads = [("LRANGE", "l", 0, -1), ("ZRANGE", "z", 0, -1, "WITHSCORES")]
+    before = leader.pipeline(reads)
+    pops = {leader.connect(): pop for pop in [
+        ("BRPOP", "l", 0), ("BLMPOP", 0, 1, "l", "LEFT", "COUNT", 2), ("BZPOPMIN", "z", 0)]}
+    # The followers get the entries, but the leader misses their acknowledgements.
+    leader.lab("drop", drops=[{"peer": x.name, "in": True, "out": False} for x in followers])
+    for connection, pop in pops.items():
+        connection.send_command(*pop)
+    for connection in pops:
+        with contextlib.suppress(redis.ConnectionError):
+            raise AssertionError(f"the connection stayed open: {connection.read_response()}")
+    eventually_equal(lambda: followers[0].pipeline(reads), [["c"], ["b", "2"]])
+    cluster.heal()
+    eventually_equal(lambda: followers[0].pipeline(reads), before)
+    assert_equal(wait_until(lambda: leader.redis("BRPOP", "l", 0)), ["l", "d"])
+    time.sleep(0.5)
+    assert_equal(followers[0].redis(*reads[0]), ["a", "b", "c"])
+
+
 main()
