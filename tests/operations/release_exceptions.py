@@ -66,6 +66,7 @@ CORRECTIONS = [
             ("operations/permissions_test.py", " slowlog latency",
              " slowlog latency role sentinel"),
             ("operations/permissions_test.py", "dbsize info wait", "dbsize info wait pubsub"),
+            ("operations/permissions_test.py", " /api/v1/books ", " /api/v1/ledger /api/v1/books "),
             ("operations/api_samples.py", '("keyspace_create", ',
              '("keyspace_configure", {"prefix": "<keyspace>", "consistency": "default"}), '
              '("keyspace_create", '),
