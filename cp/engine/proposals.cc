@@ -6,6 +6,7 @@
 #include <variant>
 
 #include "core/util/check.h"
+#include "cp/raft/mutants.h"
 #include "engine/request_cost.h"
 #include "engine/write_timeout.h"
 
@@ -38,7 +39,8 @@ std::optional<Refusal> Proposals::add(const Request& request, const Who& who,
               request.timeout > 0 ? now + request.timeout : 0};
   if (auto no = encode(request, who, write)) return no;
   write.answer = std::move(answer);
-  write.until_decided = request.timeout == kUntilDecided;
+  write.until_decided =
+      request.timeout == kUntilDecided && !Mutants::on(Mutant::kUndecidedTimesOut);
   writes_.emplace_hint(writes_.end(), last_sequence_, std::move(write));
   queue_.push_back(last_sequence_);
   return std::nullopt;

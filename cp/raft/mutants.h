@@ -75,6 +75,7 @@ enum class Mutant {
   kWitnessRequeues = 91,          // a witness takes entries without commands for empty ones
   kScriptTimeDiffers = 92,        // a script sees another time on the member that answers
   kStreamLeavesCp = 93,           // a keyspace with a stream switches to AP mode
+  kUndecidedTimesOut = 94,        // a write with kUntilDecided is answered as unknown
   kFullWindowSilent = 97,         // a leader with a full window does not ask for a lost reply
   kLargeProbe = 98,               // every probe repeats a large entry
   kTimeoutIgnoresSize = 99,       // a large message is repeated as early as a small one

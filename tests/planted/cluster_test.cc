@@ -88,6 +88,12 @@ TEST_CASE("cluster mutants: a fenced founding group serves no reads") {
   check_scenario_catches(node::mutants::default_fence_ignored, fenced_founder_reads);
 }
 
+TEST_CASE("cluster mutants: a write waits for its decision") {
+  cp::Mutants::set(static_cast<int>(cp::Mutant::kUndecidedTimesOut));
+  CHECK(isolated_write_is_decided(true) != "");
+  cp::Mutants::set(0);
+}
+
 TEST_CASE("cluster mutants: a stream stays in CP mode") {
   cp::Mutants::set(static_cast<int>(cp::Mutant::kStreamLeavesCp));
   CHECK(stream_appears_during_switch() != "");

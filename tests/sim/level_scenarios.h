@@ -10,6 +10,7 @@
 #include <string_view>
 #include <utility>
 
+#include "engine/write_timeout.h"
 #include "tests/sim/quiet_cluster.h"
 
 namespace capstan::sim {
@@ -302,6 +303,26 @@ inline std::string leader_refuses_reads() {
   }
   REQUIRE(refusals > 0);
   return refusals <= 2 * kReads ? "" : std::to_string(refusals) + " refused requests";
+}
+
+// A leader is isolated with a write that waits for its decision, as a blocking pop does.
+inline std::string isolated_write_is_decided(bool replicated) {
+  std::optional<Outcome> outcome;
+  QuietCluster world(Mode::kCp);
+  const int leader = world.leader();
+  REQUIRE(leader >= 0);
+  const Micros silent_from = world.cluster.world.now() + (replicated ? 20 * kMillisecond : 0);
+  world.cluster.net->drop = [&](int from, int to, const node::PeerMessage&) {
+    return to == leader || (from == leader && world.cluster.world.now() >= silent_from);
+  };
+  Request put = request_of(kLevelPut);
+  put.timeout = kUntilDecided;
+  world.cluster.node(leader).submit(put, [&](const Reply& reply) { outcome = reply.outcome; });
+  world.cluster.wait(10 * kSecond);
+  world.cluster.net->drop = nullptr;
+  world.cluster.wait(3 * kSecond);
+  if (outcome != (replicated ? Outcome::kOk : Outcome::kFailed)) return "the outcome is wrong";
+  return world.has_key(leader, "a") == replicated ? "" : "the outcome contradicts the data";
 }
 
 }  // namespace capstan::sim

@@ -219,5 +219,10 @@ TEST_CASE("default keyspace: the write of an empty node that missed the switch i
   CHECK(std::get<ConflictsResult>(reply.body).conflicts.at(0).key == "a");
 }
 
+TEST_CASE("outcomes: a write can wait for its decision through an isolation") {
+  CHECK(isolated_write_is_decided(true) == "");
+  CHECK(isolated_write_is_decided(false) == "");
+}
+
 }  // namespace
 }  // namespace capstan::sim
