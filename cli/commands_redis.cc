@@ -110,7 +110,7 @@ extern const Subcommand kIncrCommand = {.name = "incr",
 
     capstan incr stock --by=-3
 
-In AP mode, increments from both sides of a partition are summed.
+AP mode sums concurrent increments.
 )"};
 
 extern const Subcommand kRedisCommand = {
@@ -119,10 +119,9 @@ extern const Subcommand kRedisCommand = {
     .run = redis_command,
     .help = R"(capstan redis COMMAND [ARGUMENT...] [flags]    run a Redis data command
 
-    capstan redis SADD basket apple pear
-    capstan redis BOUNDED.TAKE stock 2
+    capstan redis SADD basket apple
 
-A rejected command exits with 4. Use redis-cli for the full command set.
+A rejected command exits with 4.
 )"};
 
 }  // namespace capstan::node
