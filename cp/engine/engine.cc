@@ -297,6 +297,9 @@ bool Engine::State::continue_task() {
   } else {
     apply_remaining_commands();
     if (applying) return false;
+    // A restart would otherwise repeat every long command since the last checkpoint.
+    constexpr std::uint64_t kLongEntryTicks = 250 * kMillisecond / kTick;
+    if (busy_ticks >= kLongEntryTicks) log.request_checkpoint();
   }
   ctx.task.run_postponed();
   if (std::exchange(busy_ticks, 0) > 0) {

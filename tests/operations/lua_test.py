@@ -260,4 +260,12 @@ def a_recording_has_scripts_without_their_text(cluster):
     cluster.run("replay", str(node.data), "--as=cp,ap")
 
 
+@node_case(on="cp")
+def a_runaway_script_is_checkpointed_so_that_no_restart_repeats_it(node):
+    metric = "capstan_checkpoint_duration_seconds_count"
+    before = node.metrics()[metric]
+    assert "instruction" in str(evaluate(node, "while true do end"))
+    wait_until(lambda: node.metrics()[metric] > before, "a checkpoint before the scheduled one", 20)
+
+
 main()
