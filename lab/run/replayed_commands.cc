@@ -4,14 +4,25 @@
 #include <sstream>
 #include <utility>
 
+#include "datatypes/script_call.h"
 #include "lab/check/additions.h"
 #include "lab/run/typed_commands.h"
 
 namespace capstan::lab {
 namespace {
 
+// The effect of these commands depends on a source or on stream IDs, which are not recorded.
+bool has_unknown_effect(const std::vector<std::string>& command) {
+  return !command.empty() && (command[0] == "script.run" || command[0].starts_with('x'));
+}
+
 RequestBody replayed_write(const Incident::Request& request) {
   const std::string& key = request.op.key;
+  if (has_unknown_effect(request.command)) {  // the stand-in needs CP mode too
+    const std::string other = key + '\0';
+    const ScriptCall call{.source = "redis.call('set', KEYS[1], 1)", .keys = {other}};
+    return single_command(call.request().args);
+  }
   if (!request.command.empty()) return single_command(request.command);
   if (request.op.kind == OpKind::kAdd) return single_command({"incr", key});
   if (request.op.kind == OpKind::kDelete) return DeleteRangeRequest{{key, request.range_end}};

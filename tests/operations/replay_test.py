@@ -124,6 +124,20 @@ def repeats_cp_commands(cluster, placement):
     assert_equal(run["accepted"], result["recorded"]["accepted"])
 
 
+@cluster_case(on="cp", flags=["--record"])
+def scripts_and_streams_need_cp_mode(cluster):
+    node = cluster.nodes[0]
+    run_script(node, "s", "XADD K * f secret; XGROUP CREATE K g 0")
+    run_script(node, "s", "XREADGROUP GROUP g c STREAMS K >")
+    node.redis("EVAL", "return redis.call('sadd', KEYS[1], 'secret')", 1, "k")
+    node.redis("EVAL", "return redis.call('sadd', 'k', 'secret')", 0)
+    node.redis("SADD", "k", "secret")
+    cluster.stop()
+    runs = replay(node.data, "--as=cp,ap", "--json")["runs"]
+    assert_equal([(run["accepted"], run["refused"]) for run in runs], [(6, 0), (1, 5)])
+    assert "secret" not in (node.data / "incident.jsonl").read_text()
+
+
 @cluster_case([DEFAULT_CP, DEFAULT_AP], flags=["--record"])
 def removal_ends_an_outage(cluster, placement):
     n1, n2, n3 = cluster.nodes
