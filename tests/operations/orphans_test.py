@@ -127,7 +127,8 @@ def a_merge_sees_what_happened_after_the_report(cluster):
     assert_equal({key: ttl_of(n1, "a/" + key) for key in expected}, expected)
     left = n1.cli("keyspace", "orphans", "a/", "--plain").stdout.splitlines()
     assert_equal(sorted(line.split("\t")[1:3] for line in left),
-                 [["a/early", "expires"], ["a/rewritten", "written"]])
+                 [["a/early", "expires"], ["a/persisted", "expires"], ["a/rewritten", "expires"],
+                  ["a/rewritten", "written"]])
 
 
 @cluster_case(on=AP_IN_CP)
