@@ -28,7 +28,7 @@ std::string lines_of(const Cli& cli, const DataResult& result) {
                         [&](const std::vector<DataResult>& all) {
                           std::string out;
                           for (const DataResult& one : all)
-                            out += (out.empty() ? "" : "\n") + lines_of(cli, one);
+                            out += (&one == all.data() ? "" : "\n") + lines_of(cli, one);
                           return out;
                         },
                     },
@@ -121,7 +121,7 @@ extern const Subcommand kRedisCommand = {
 
     capstan redis SADD basket apple
 
-A rejected command exits with 4.
+A Redis error exits with 4.
 )"};
 
 }  // namespace capstan::node

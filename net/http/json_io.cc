@@ -2,6 +2,7 @@
 
 #include <array>
 #include <charconv>
+#include <cmath>
 #include <iterator>
 #include <variant>
 
@@ -95,7 +96,11 @@ void JsonWriter::scalar(const DataResult& result) {
   };
   std::visit(Overloaded{[&](std::monostate) { out_ += "null"; },
                         [&](std::int64_t number) { scalar(number); },
-                        [&](double score) { out_ += Json(score).dump(); },
+                        [&](double score) {
+                          if (std::isinf(score))
+                            return scalar(std::string(score < 0 ? "-inf" : "inf"), kBytes);
+                          out_ += Json(score).dump();
+                        },
                         [&](const std::string& bytes) { scalar(bytes, kBytes); },
                         [&](const DataWord& word) { tagged("word", word.text); },
                         [&](const DataError& error) { tagged("error", error.text); },

@@ -191,7 +191,7 @@ Checked<std::vector<GivenFlag>> read_flags(std::span<const Option> table, std::s
     const std::string& arg = args[i];
     // "-" is stdin and "-5" a value, not a flag
     const bool is_flag = !flags_ended && arg.size() > 1 && arg[0] == '-' &&
-                         !(arg[1] >= '0' && arg[1] <= '9') && arg[1] != '.';
+                         !(arg[1] >= '0' && arg[1] <= '9') && arg[1] != '.' && arg != "-inf";
     if (!is_flag) {
       words.push_back(arg);
       continue;

@@ -15,7 +15,8 @@ COMMANDS = """SET k v; GET k; GET none; MSET a 1 b 2; MGET a none b; STRLEN k; G
     XGROUP CREATE x g 0; XREADGROUP GROUP g c STREAMS x >; XPENDING x g; XINFO GROUPS x; XACK x g 1;
     XREAD COUNT 1 STREAMS x 0; XREAD STREAMS x $; XRANGE x 0 +; EVAL 'return {KEYS, ARGV, 3}' 1 k a;
     EVAL 'return redis.call("incr", "n")' 0; EVAL_RO 'return redis.call("incr", "n")' 0;
-    EVAL return 0; EVAL return 1"""
+    EVAL return 0; EVAL return 1; HSET h b 2; HMGET h none b; ZADD i -inf a +inf b; ZSCORE i b;
+    ZINCRBY i 1 a; ZRANGEBYSCORE i -inf +inf WITHSCORES; ZUNION 1 i WITHSCORES; ZMPOP 1 i MIN"""
 
 
 def lines_of(reply):
