@@ -102,13 +102,18 @@ void Rebuild::tick() {
 // After a sync with every member, no replica has a retired actor's write that is unseen here.
 void Rebuild::restore(const std::string& row, const Cell& salvaged) {
   const std::string key = key_of(row);
-  const auto is_missing = [this, seen = causal_.context(bucket_of(key))](const Dot& dot) {
+  const auto seen = causal_.context(bucket_of(key));
+  const auto is_missing = [&](const Dot& dot) {
     return !seen.covers(dot) && !peers_.has_node(dot.actor.node);
   };
+  // A peer can crash before it stores a write that has replaced an acknowledged one here.
+  const Dot& winner = salvaged.tag.dot;
+  const bool origin_lacks_it = !seen.covers(winner) && stability_.is_retired(winner.actor) &&
+                               !mutants::peer_register_dropped;
   repeat_reset(key, salvaged.counter);
   const bool expired = has_expired(row, salvaged);
   // The register of a key still replaces an older value, and then expires.
-  if (salvaged.has_register() && is_missing(salvaged.tag.dot) &&
+  if (salvaged.has_register() && (is_missing(winner) || origin_lacks_it) &&
       (!expired || salvaged.deletes || !is_element(key))) {
     restore_register(row, salvaged);
   }
@@ -134,12 +139,14 @@ void Rebuild::restore_register(const std::string& row, const Cell& salvaged) {
   collected.tag.stamp = stability_.forgotten();
   collected.deletes = true;
   const Cell& rival = occupied ? *now : collected;
+  const bool is_restored =  // by another replica
+      salvaged.tag.stamp == rival.tag.stamp && !rival.deletes && salvaged.value == rival.value;
   if (salvaged.tag.stamp > rival.tag.stamp) {
     if (occupied) cells_.books().lost(key, rival, salvaged);
     if (!occupied && salvaged.deletes) return;
     const Dot restored = writer_.rewrite(key, salvaged, salvaged.tag.stamp);
     if (!salvaged.deletes) restore_expiry(row, salvaged.tag.dot, restored);
-  } else if (!salvaged.deletes) {
+  } else if (!salvaged.deletes && !is_restored) {
     cells_.books().lost(key, salvaged, rival);
   }
 }

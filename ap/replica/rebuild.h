@@ -18,6 +18,7 @@
 // No write may be applied twice, so restoring waits for a sync with every member. Several replicas
 // can be corrupted at once, so each restores only its own writes and those of removed members. The
 // increments of a removed member go to the conflict log, because two replicas may have salvaged
+// them. Registers are the exception: the timestamp makes them idempotent, so any replica restores
 // them. ap/replica/restored_increments.h handles old copies of the data directory.
 #pragma once
 

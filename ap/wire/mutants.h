@@ -33,6 +33,7 @@ CAPSTAN_AP_MUTANT(gap_forgotten);    // records behind a WAL gap are replayed on
 CAPSTAN_AP_MUTANT(voter_released);   // a member is removed before the keyspace Raft log is open
 CAPSTAN_AP_MUTANT(salvage_without_ttl);  // salvaged writes lose their TTLs
 CAPSTAN_AP_MUTANT(salvage_pushed);       // a restored write is sent before it is durable
+CAPSTAN_AP_MUTANT(peer_register_dropped);  // a rebuild drops a write that its origin has lost
 CAPSTAN_AP_MUTANT(receipt_ignored);      // an old copy restores a salvaged increment again
 CAPSTAN_AP_MUTANT(duplicate_increment_kept);  // the original counts beside the restored increment
 CAPSTAN_AP_MUTANT(script_effect_dropped);  // the real run omits the last write of a script
