@@ -42,8 +42,11 @@ enum class DataType : char {
 };
 inline constexpr DataType kDataTypes[] = {
     DataType::kHash,     DataType::kDocument, DataType::kSketch,   DataType::kList,
-    DataType::kRegister, DataType::kSet,      DataType::kSortedSet, DataType::kStream};
-inline constexpr auto kTypesWithoutStreams = std::span(kDataTypes).first<std::size(kDataTypes) - 1>();
+    DataType::kRegister, DataType::kSet,      DataType::kStream,   DataType::kSortedSet};
+inline constexpr DataType kTypesWithoutStreams[] = {
+    DataType::kHash,     DataType::kDocument, DataType::kSketch,   DataType::kList,
+    DataType::kRegister, DataType::kSet,      DataType::kSortedSet};
+static_assert(std::size(kTypesWithoutStreams) + 1 == std::size(kDataTypes));
 // In Space::kTally, this row counts the streams. Each also has a row with its collection's name
 // behind this prefix.
 inline constexpr ByteView kStreamIndex = "x";

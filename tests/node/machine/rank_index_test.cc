@@ -64,7 +64,7 @@ TEST_CASE("rank index: an idle node finishes an index that exceeds its memtable"
     INFO("CP: ", mode == Mode::kCp);
     MemoryNode node(mode);
     node.config.engine.checkpoint_interval = kSecond / 10;
-    node.config.engine.checkpoint_table_bytes = 256;
+    node.config.engine.checkpoint_table_bytes = 1;  // so that the last step is stored too
     node.start();
     REQUIRE(node.settle());
     DataRequest add{{"sadd", "s"}};
