@@ -106,10 +106,11 @@ void Rebuild::restore(const std::string& row, const Cell& salvaged) {
   const auto is_missing = [&](const Dot& dot) {
     return !seen.covers(dot) && !peers_.has_node(dot.actor.node);
   };
-  // A peer can crash before it stores a write that has replaced an acknowledged one here.
+  // A peer can crash before it stores a write that has replaced an acknowledged one here. Rows
+  // without a client key stay with their origin: a receipt must not return without its increment.
   const Dot& winner = salvaged.tag.dot;
   const bool origin_lacks_it = !seen.covers(winner) && stability_.is_retired(winner.actor) &&
-                               !mutants::peer_register_dropped;
+                               !key_of_row(key).empty() && !mutants::peer_register_dropped;
   repeat_reset(key, salvaged.counter);
   const bool expired = has_expired(row, salvaged);
   // The register of a key still replaces an older value, and then expires.
@@ -143,7 +144,7 @@ void Rebuild::restore_register(const std::string& row, const Cell& salvaged) {
       salvaged.tag.stamp == rival.tag.stamp && !rival.deletes && salvaged.value == rival.value;
   if (salvaged.tag.stamp > rival.tag.stamp) {
     if (occupied) cells_.books().lost(key, rival, salvaged);
-    if (!occupied && salvaged.deletes) return;
+    // A delete also returns for an absent key, because another replica may yet restore the value.
     const Dot restored = writer_.rewrite(key, salvaged, salvaged.tag.stamp);
     if (!salvaged.deletes) restore_expiry(row, salvaged.tag.dot, restored);
   } else if (!salvaged.deletes && !is_restored) {
