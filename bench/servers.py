@@ -1,6 +1,8 @@
 """Starts a Capstan node or a redis-server for a benchmark, and sends it Redis commands."""
 
 import contextlib
+import itertools
+import os
 import socket
 import subprocess
 import sys
@@ -11,6 +13,7 @@ from dataclasses import dataclass
 
 HOST = "127.0.0.1"
 PATIENCE = 120  # seconds, for a start or a reply
+_port_pairs = itertools.count(os.getpid())
 
 
 class Refused(Exception):
@@ -61,12 +64,15 @@ class Server:
 
 
 def free_port() -> int:
-    """Returns a free port whose successor, the peer port, is free too."""
+    """Returns a free port whose successor, the peer port, is free too.
+
+    Both are below the ephemeral range, so no client takes them while the server starts.
+    """
     while True:
-        with socket.create_server((HOST, 0)) as first, contextlib.suppress(OSError):
-            port: int = first.getsockname()[1]
-            with socket.create_server((HOST, port + 1)):
-                return port
+        port = 30_000 + 2 * (next(_port_pairs) % 1_000)
+        with (contextlib.suppress(OSError), socket.create_server((HOST, port)),
+              socket.create_server((HOST, port + 1))):
+            return port
 
 
 def accepts_writes(port: int) -> bool:
