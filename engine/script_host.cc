@@ -30,8 +30,8 @@ void ScriptHost::check_keyspace(const RequestBody& command, bool writes) {
   if (writes && home.mode == Mode::kAp && home.scripts != ScriptRule::kWrite) {
     return abort(Reason::kNotInAp,
                  "refused: scripts cannot write in this AP keyspace. Not applied. Allow it with "
-                 "capstan keyspace set --scripts=write. Each replica then decides alone, so locks "
-                 "and unique IDs are unsafe; use CP mode for those.");
+                 "capstan keyspace set PREFIX|--default --scripts=write. Each replica then decides "
+                 "alone, so locks and unique IDs are unsafe; use CP mode for those.");
   }
   if (rules.only_own()) return;
   each_named_range(std::get<TxnRequest>(command), [&](const KeyBounds& keys) {
