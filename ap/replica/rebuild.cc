@@ -80,9 +80,14 @@ void Rebuild::tick() {
   if (!has_salvage_ && has_rows_) erase_restored();
   if (state_.filling || (!stability_.synced_with_all() && !mutants::back_early)) return;
   if (!has_salvage_) {
-    return increments_.withdraw_duplicates([this](const std::string& key, const Cell& cell) {
+    return increments_.correct([this](const std::string& key, const Cell& cell) {
       return has_expired(row_of(0, key), cell);  // no backend has the number 0
     });
+  }
+  for (const auto& [id, peer] : peers_.all()) {
+    const Claim* claim = stability_.settled(id);
+    const bool precedes = claim != nullptr && claim->keeps_back && peer.actor < causal_.actor();
+    if (precedes && !mutants::concurrent_restores) return;
   }
   std::vector<std::pair<std::string, Cell>> rows;
   table_.scan(Space::kMeta, first_pending(), kKeptEnd, [&](ByteView name, ByteView value) {

@@ -19,7 +19,8 @@
 // can be corrupted at once, so each restores only its own writes and those of removed members. The
 // increments of a removed member go to the conflict log, because two replicas may have salvaged
 // them. Registers are the exception: the timestamp makes them idempotent, so any replica restores
-// them. ap/replica/restored_increments.h handles old copies of the data directory.
+// them. The replicas restore in the order of their node IDs, so that a register does not conflict
+// with itself. ap/replica/restored_increments.h handles old copies of the data directory.
 #pragma once
 
 #include <cstdint>
@@ -85,7 +86,7 @@ class Rebuild {
   CellStore& cells_;
   const Stability& stability_;
   LocalWriter& writer_;
-  RestoredIncrements increments_{causal_, cells_, writer_};
+  RestoredIncrements increments_{causal_, stability_, cells_, writer_};
   RefillState state_;
   bool has_salvage_ = false;
   bool has_rows_ = false;  // salvaged ones, including those that are restored

@@ -84,6 +84,8 @@ TEST_CASE("mutants: every broken rule of the replica is caught") {
       {&mutants::salvage_pushed, crash_follows_restore},
       {&mutants::receipt_ignored, copy_of_rebuild_returns},
       {&mutants::duplicate_increment_kept, copy_with_original_returns},
+      {&mutants::correction_outlives_reset, [] { return delete_meets_correction(1); }},
+      {&mutants::concurrent_restores, replicas_restore_one_register},
       {&mutants::voter_released, member_leaves_before_log_opens},
       {&mutants::any_still, short_heartbeat_follows_lost_one},
       {&mutants::split_batch_pushed, peer_gets_large_transaction},

@@ -197,6 +197,67 @@ inline std::string old_copies_follow_restore(const std::vector<std::size_t>& ord
 inline std::string copy_of_rebuild_returns() { return old_copies_follow_restore({2, 2}); }
 inline std::string copy_with_original_returns() { return old_copies_follow_restore({1, 1, 2}); }
 
+// An old copy delivers an increment that has been restored. `ticks` after it starts, `deleter` is
+// isolated and deletes the counter. It has seen the original, the restored increment or both.
+inline std::string delete_follows_old_copy(std::size_t deleter, int ticks) {
+  EngineWorld world(3);
+  world.run(kSecondTicks);
+  redis(world, 0, "incrby shared 100; incrby busy 100");
+  world.run(kSecondTicks);
+  world.cut({{0}, {1, 2}});
+  world.run(kSecondTicks);
+  redis(world, 0, "incrby own 3; incrby shared 3; incrby busy 3");
+  world.run(2 * kSecondTicks);
+  const EngineWorld::Backup copy = world.back_up(0);
+  world.crash(0);
+  world.damage(0);
+  world.heal();
+  world.start(0);
+  world.run(5 * kSecondTicks);
+  world.crash(0);
+  world.restore(0, copy);
+  world.start(0);
+  world.run(ticks);
+  world.cut({{deleter}, {1 - deleter, 2}});
+  redis(world, 1 - deleter, "incrby busy 10");
+  redis(world, deleter, "del own; del shared; del busy");
+  world.run(kSecondTicks);
+  world.heal();
+  world.run(5 * kSecondTicks);
+  for (std::size_t node = 0; node < 3; ++node) {
+    const std::string rest = redis(world, node, "exists own; exists shared; get busy");
+    if (rest != "0; 0; 10") return "after " + std::to_string(ticks) + " ticks: " + rest;
+  }
+  return "";
+}
+inline std::string delete_meets_correction(std::size_t deleter) {
+  std::string problems;
+  for (int ticks = 0; ticks < 20; ++ticks) problems += delete_follows_old_copy(deleter, ticks);
+  return problems;
+}
+
+// Two replicas have salvaged the same register.
+inline std::string replicas_restore_one_register() {
+  EngineWorld world(3);
+  world.run(kSecondTicks);
+  world.cut({{0, 1}, {2}});
+  world.run(kSecondTicks);
+  redis(world, 0, "set a 0 ex 1000");
+  redis(world, 1, "set b 1 ex 1000");
+  world.run(2 * kSecondTicks);
+  for (const std::size_t node : {0U, 1U}) {
+    world.crash(node);
+    world.damage(node);
+  }
+  world.heal();
+  for (const std::size_t node : {0U, 1U}) world.start(node);
+  world.run(5 * kSecondTicks);
+  const std::string values = redis(world, 2, "get a; get b; persist a; persist b");
+  if (values != "0; 1; 1; 1") return "restored: " + values;
+  const Reply log = world.get(0, ConflictsRequest{});
+  return std::get<ConflictsResult>(log.body).conflicts.empty() ? "" : "it conflicts with itself";
+}
+
 // A member leaves while the other one has not opened the Raft log of the keyspaces.
 inline std::string member_leaves_before_log_opens() {
   EngineWorld world(2);

@@ -409,6 +409,15 @@ TEST_CASE("refill: an old copy of the directory does not count a restored increm
   CHECK(copy_with_original_returns() == "");
 }
 
+TEST_CASE("refill: a delete removes a restored increment, its original and their correction") {
+  CHECK(delete_meets_correction(0) == "");
+  CHECK(delete_meets_correction(1) == "");
+}
+
+TEST_CASE("refill: one of two replicas restores a register that both have salvaged") {
+  CHECK(replicas_restore_one_register() == "");
+}
+
 TEST_CASE("ap refill: salvaged writes keep their TTLs") {
   EngineWorld world(3);
   world.run_data(0, {"sadd", "known", "replicated"});
