@@ -55,7 +55,7 @@ Checked<void> read_client_options(const Parsed& parsed, ServeConfig& config) {
     return std::unexpected(parsed.invalid("max-clients", "a number of at least 1"));
   }
   config.max_clients = static_cast<std::size_t>(parsed.number("max-clients"));
-  config.sentinel_name = parsed.text("sentinel-name");
+  if (parsed.has("sentinel-name")) config.sentinel_name = parsed.text("sentinel-name");
   if (config.sentinel_name.empty() ||
       std::ranges::any_of(config.sentinel_name, [](char c) { return c < '!' || c > '~'; })) {
     return std::unexpected(parsed.invalid("sentinel-name", "an ASCII name without spaces"));
