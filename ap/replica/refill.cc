@@ -11,6 +11,7 @@
 #include "ap/replica/saved_state.h"
 #include "ap/replica/unsalvaged.h"
 #include "ap/wire/group.h"
+#include "ap/wire/mutants.h"
 #include "ap/wire/packed.h"
 #include "core/util/check.h"
 #include "core/util/coding.h"
@@ -93,14 +94,17 @@ Cells kept_before(const WholeRecords& each, const RefillState& refill) {
 }
 
 // What came after the last checkpoint.
-void take(Cells& cells, const Delta& delta) {
+void take(Cells& cells, const Delta& delta, bool is_local) {
   for (const Update& update : delta.updates) {
     const Dot dot{delta.origin, update.sequence};
     Cell& cell = cells[update.key];
     cell.counter.merge(update.counter);
+    // A timestamp correction gives a later local write an earlier timestamp.
+    const bool supersedes = is_local && cell.tag.dot.actor.node == dot.actor.node &&
+                            cell.tag.dot < dot && !mutants::salvage_by_timestamp;
     if (update.beside) {
       cell.siblings.assign(dot, update.deletes ? std::nullopt : std::optional(update.value));
-    } else if (!update.counts && LwwTag{update.stamp, dot} > cell.tag) {
+    } else if (!update.counts && (supersedes || LwwTag{update.stamp, dot} > cell.tag)) {
       cell.tag = {update.stamp, dot};
       cell.deletes = update.deletes;
       cell.value = update.value;
@@ -138,7 +142,7 @@ std::vector<Change> refill_rows(const WholeRecords& each, const std::vector<Reco
     if (read->kind == RecordKind::kBroughtBack) kept.erase(read->row);
     const Result<Delta> delta = unpack_delta(read->packed);
     CAPSTAN_ASSERT(delta);
-    take(cells, *delta);
+    take(cells, *delta, read->kind == RecordKind::kLocal);
   }
   std::vector<Change> rows;
   if (!before.group.all().empty()) {

@@ -38,6 +38,7 @@ CAPSTAN_AP_MUTANT(receipt_ignored);      // an old copy restores a salvaged incr
 CAPSTAN_AP_MUTANT(duplicate_increment_kept);  // the original counts beside the restored increment
 CAPSTAN_AP_MUTANT(correction_outlives_reset);  // a receipt is not checked after its correction
 CAPSTAN_AP_MUTANT(concurrent_restores);        // two replicas restore the same register
+CAPSTAN_AP_MUTANT(salvage_by_timestamp);  // an uncorrected timestamp in the WAL hides later writes
 CAPSTAN_AP_MUTANT(script_effect_dropped);  // the real run omits the last write of a script
 CAPSTAN_AP_MUTANT(contacts_kept);        // a joining member waits for contacts that were removed
 CAPSTAN_AP_MUTANT(any_still);            // "as before" is taken for whatever beat was heard last

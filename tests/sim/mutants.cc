@@ -38,6 +38,7 @@ const Switch kSwitches[] = {
     CAPSTAN_SWITCH(ap::mutants, gc_unsafe),
     CAPSTAN_SWITCH(ap::mutants, gc_ack_only),
     CAPSTAN_SWITCH(ap::mutants, no_horizon),
+    CAPSTAN_SWITCH(ap::mutants, salvage_by_timestamp),
     CAPSTAN_SWITCH(ap::mutants, salvage_pushed),
     CAPSTAN_SWITCH(ap::mutants, peer_register_dropped),
     CAPSTAN_SWITCH(ap::mutants, receipt_ignored),
