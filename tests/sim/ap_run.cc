@@ -26,6 +26,7 @@
 #include "tests/sim/listeners.h"
 #include "tests/sim/oversized_writer.h"
 #include "tests/sim/restart_check.h"
+#include "tests/sim/salvage_oracle.h"
 #include "tests/sim/script_users.h"
 
 namespace capstan::sim {
@@ -135,6 +136,9 @@ class ApRun {
     };
     hooks.turned = [this](int node) {
       oracle_.turned(node);
+      if (const auto* machine = cluster_.node(node).machine()) {
+        salvage_.turned(node, *machine->ap_engine());
+      }
       if (cluster_.node(node).machine() != nullptr) keyspace_users_.node_turned(node);
       listener_.turned(node);
       causal_reads_.turned(node);
@@ -377,6 +381,7 @@ class ApRun {
 
   Cluster cluster_;
   ApOracle oracle_;
+  SalvageOracle salvage_{cluster_.world};
   ApWatchers watchers_;
   ApSessions sessions_;
   ApUsers users_;
