@@ -26,6 +26,7 @@ class Result:
     acknowledged: int
     lost_backlog: int
     lost_live: int
+    lost_in_kills: int
     duplicates: int
     restarts: int
     pauses: dict[str, list[float]]  # seconds, by kind of fault
