@@ -97,7 +97,7 @@ if(NOT CAPSTAN_SANITIZE)
   target_compile_definitions(capstan_planted PUBLIC CAPSTAN_MUTANTS)
   target_compile_options(capstan_planted PRIVATE -O1)
   capstan_library(capstan_planted_node capstan_planted)
-  capstan_unit(capstan_planted_node machine FILES ../node/machine/*.cc
+  capstan_unit(capstan_planted_node machine FILES ../node/lifecycle/*.cc ../node/machine/*.cc
     ../node/server/backup_loader.cc LOCAL kFewRows)
   capstan_unit(capstan_planted_node pubsub FILES ../net/pubsub/*.cc)
   capstan_unit(capstan_planted_node switches FILES sim/mutants.cc)

@@ -31,7 +31,7 @@ class Engine;
 
 namespace capstan::node {
 
-// An encoded LifecycleNotice (node/machine/lifecycle_formats.h).
+// An encoded LifecycleNotice (node/lifecycle/lifecycle_formats.h).
 struct LifecycleMessage {
   std::string bytes;
 };

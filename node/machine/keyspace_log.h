@@ -21,8 +21,8 @@
 #include "ap/engine/engine.h"
 #include "cp/engine/engine.h"
 #include "engine/engine.h"
+#include "node/lifecycle/lifecycle.h"
 #include "node/machine/group_table.h"
-#include "node/machine/lifecycle.h"
 #include "node/machine/stores.h"
 #include "node/machine/wait_queue.h"
 

@@ -13,8 +13,8 @@
 #include <vector>
 
 #include "core/util/result.h"
+#include "node/lifecycle/lifecycle.h"
 #include "node/machine/group_table.h"
-#include "node/machine/lifecycle.h"
 
 namespace capstan::node {
 

@@ -16,7 +16,6 @@ CAPSTAN_NODE_MUTANT(backup_omits_keyspace);      // a backup lacks the stores of
 CAPSTAN_NODE_MUTANT(backup_omits_warnings);      // a backup of a lagging member has no warning
 CAPSTAN_NODE_MUTANT(leaving_leader_stays);       // a leader keeps its office during its handover
 CAPSTAN_NODE_MUTANT(log_founder_removed);        // the only voter of a new keyspace log is removed
-CAPSTAN_NODE_MUTANT(corruption_loss_unnoticed);  // all replicas are rebuilt empty without an alarm
 CAPSTAN_NODE_MUTANT(unfilled_part_reported);     // a replica that is being rebuilt confirms a fence
 CAPSTAN_NODE_MUTANT(cp_session_ignored);         // a CP read does not wait for the token's revision
 CAPSTAN_NODE_MUTANT(token_not_advanced);         // a reply returns the token of its request
@@ -38,26 +37,11 @@ CAPSTAN_NODE_MUTANT(stop_keeps_orphans);      // a graceful stop does not wait f
 CAPSTAN_NODE_MUTANT(stop_before_handover);    // it stops following the rules before the handover
 CAPSTAN_NODE_MUTANT(stop_during_switch);      // it does not wait for a switch that excludes it
 
-// The lifecycle
-CAPSTAN_NODE_MUTANT(founds_alone);              // an empty AP node founds without a majority
-CAPSTAN_NODE_MUTANT(founds_version_1);          // founding leaves the cluster version at 1
-CAPSTAN_NODE_MUTANT(empty_is_filled);           // the stores of a new disk count as filled
-CAPSTAN_NODE_MUTANT(fill_forgotten);            // a restart ends the fill
-CAPSTAN_NODE_MUTANT(old_copy_serves);           // a replica that lacks stable writes keeps serving
-CAPSTAN_NODE_MUTANT(duplicate_admitted);        // a second process replaces the link of the first
-CAPSTAN_NODE_MUTANT(second_cluster);            // a member that founded again keeps its own cluster
-CAPSTAN_NODE_MUTANT(removed_stays);             // a removed member does not exit
-CAPSTAN_NODE_MUTANT(loss_unnoticed);            // no alarm for writes that went with a disk
-CAPSTAN_NODE_MUTANT(link_proves_disk);          // nor if the link precedes the first heartbeat
-CAPSTAN_NODE_MUTANT(damaged_record_trusted);    // the stores count as filled after such damage
-CAPSTAN_NODE_MUTANT(damaged_record_founds);     // such a node counts as an empty founder
-CAPSTAN_NODE_MUTANT(outdated_keyspace_serves);  // keyspaces take writes during a log recovery
-CAPSTAN_NODE_MUTANT(rollback_noticed_late);     // they do until the next tick
+// The lifecycle driver
+CAPSTAN_NODE_MUTANT(damaged_record_trusted);  // the stores count as filled with a damaged record
+CAPSTAN_NODE_MUTANT(rollback_noticed_late);   // a log rollback is noticed only at the next tick
 CAPSTAN_NODE_MUTANT(foreign_increment_reported);  // a misrouted increment is also an orphan
-CAPSTAN_NODE_MUTANT(former_replica_trusted);      // a replica that has left proves a peer outdated
-CAPSTAN_NODE_MUTANT(removed_member_rebuilds);     // a removed member is told that it lacks data
 CAPSTAN_NODE_MUTANT(new_log_not_awaited);         // a new disk is ready before it has its vote
-CAPSTAN_NODE_MUTANT(unacknowledged_is_loss);      // a write that its origin never stored counts
 
 #undef CAPSTAN_NODE_MUTANT
 

@@ -8,6 +8,7 @@
 #include "ap/wire/mutants.h"
 #include "core/util/mutants.h"
 #include "cp/raft/mutants.h"
+#include "node/lifecycle/mutants.h"
 #include "node/machine/mutants.h"
 #include "tests/sim/ap_scenarios.h"
 #include "tests/sim/keyspace_scenarios.h"

@@ -1,8 +1,8 @@
 // Each scenario holds with its rule of the lifecycle, and fails without it.
 #include <doctest/doctest.h>
 
-#include "node/machine/mutants.h"
-#include "tests/node/machine/lifecycle_cluster.h"
+#include "node/lifecycle/mutants.h"
+#include "tests/node/lifecycle/lifecycle_cluster.h"
 
 namespace capstan::node {
 namespace {

@@ -6,6 +6,7 @@
 #include "ap/wire/mutants.h"
 #include "core/util/mutants.h"
 #include "cp/raft/mutants.h"
+#include "node/lifecycle/mutants.h"
 #include "node/machine/mutants.h"
 
 namespace capstan::sim {

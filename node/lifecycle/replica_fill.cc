@@ -1,4 +1,4 @@
-#include "node/machine/replica_fill.h"
+#include "node/lifecycle/replica_fill.h"
 
 #include <algorithm>
 

@@ -14,7 +14,7 @@
 #include <optional>
 #include <vector>
 
-#include "node/machine/lifecycle_facts.h"
+#include "node/lifecycle/lifecycle_facts.h"
 
 namespace capstan::node {
 

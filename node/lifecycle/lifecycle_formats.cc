@@ -1,4 +1,4 @@
-#include "node/machine/lifecycle_formats.h"
+#include "node/lifecycle/lifecycle_formats.h"
 
 #include <algorithm>
 #include <tuple>

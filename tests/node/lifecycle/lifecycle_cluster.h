@@ -6,7 +6,7 @@
 #include <deque>
 
 #include "core/util/limits.h"
-#include "node/machine/lifecycle.h"
+#include "node/lifecycle/lifecycle.h"
 
 namespace capstan::node {
 

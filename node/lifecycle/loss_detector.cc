@@ -1,8 +1,8 @@
-#include "node/machine/loss_detector.h"
+#include "node/lifecycle/loss_detector.h"
 
 #include <algorithm>
 
-#include "node/machine/mutants.h"
+#include "node/lifecycle/mutants.h"
 
 namespace capstan::node {
 

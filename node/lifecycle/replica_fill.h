@@ -14,8 +14,8 @@
 #include <optional>
 #include <vector>
 
-#include "node/machine/lifecycle_facts.h"
-#include "node/machine/lifecycle_formats.h"
+#include "node/lifecycle/lifecycle_facts.h"
+#include "node/lifecycle/lifecycle_formats.h"
 
 namespace capstan::node {
 

@@ -1,4 +1,4 @@
-#include "node/machine/peer_rejections.h"
+#include "node/lifecycle/peer_rejections.h"
 
 #include <doctest/doctest.h>
 

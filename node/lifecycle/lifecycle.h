@@ -34,11 +34,11 @@
 
 #include "core/api/peer_greeting.h"
 #include "core/api/reply.h"
-#include "node/machine/lifecycle_facts.h"
-#include "node/machine/lifecycle_formats.h"
-#include "node/machine/loss_detector.h"
-#include "node/machine/peer_rejections.h"
-#include "node/machine/replica_fill.h"
+#include "node/lifecycle/lifecycle_facts.h"
+#include "node/lifecycle/lifecycle_formats.h"
+#include "node/lifecycle/loss_detector.h"
+#include "node/lifecycle/peer_rejections.h"
+#include "node/lifecycle/replica_fill.h"
 
 namespace capstan::node {
 

@@ -1,11 +1,11 @@
-#include "node/machine/lifecycle.h"
+#include "node/lifecycle/lifecycle.h"
 
 #include <algorithm>
 #include <array>
 
 #include "core/util/check.h"
 #include "core/util/trace.h"
-#include "node/machine/mutants.h"
+#include "node/lifecycle/mutants.h"
 
 namespace capstan::node {
 namespace {

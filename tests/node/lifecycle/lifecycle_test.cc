@@ -1,8 +1,8 @@
-#include "node/machine/lifecycle.h"
+#include "node/lifecycle/lifecycle.h"
 
 #include <doctest/doctest.h>
 
-#include "tests/node/machine/lifecycle_cluster.h"
+#include "tests/node/lifecycle/lifecycle_cluster.h"
 
 namespace capstan::node {
 namespace {

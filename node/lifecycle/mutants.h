@@ -1,0 +1,33 @@
+// Mutants of the lifecycle. Each switch disables one rule, and a test must detect its absence.
+// The switches are variables only under CAPSTAN_MUTANTS. Otherwise they are constants.
+// tests/sim/mutants.cc registers them by name.
+#pragma once
+
+namespace capstan::node::mutants {
+
+#ifdef CAPSTAN_MUTANTS
+#define CAPSTAN_NODE_MUTANT(name) inline bool name = false
+#else
+#define CAPSTAN_NODE_MUTANT(name) inline constexpr bool name = false
+#endif
+
+CAPSTAN_NODE_MUTANT(corruption_loss_unnoticed);  // all replicas are rebuilt empty without an alarm
+CAPSTAN_NODE_MUTANT(founds_alone);               // an empty AP node founds without a majority
+CAPSTAN_NODE_MUTANT(founds_version_1);           // founding leaves the cluster version at 1
+CAPSTAN_NODE_MUTANT(empty_is_filled);            // the stores of a new disk count as filled
+CAPSTAN_NODE_MUTANT(fill_forgotten);             // a restart ends the fill
+CAPSTAN_NODE_MUTANT(old_copy_serves);            // a replica that lacks stable writes keeps serving
+CAPSTAN_NODE_MUTANT(duplicate_admitted);         // a second process replaces the link of the first
+CAPSTAN_NODE_MUTANT(second_cluster);            // a member that founded again keeps its own cluster
+CAPSTAN_NODE_MUTANT(removed_stays);             // a removed member does not exit
+CAPSTAN_NODE_MUTANT(loss_unnoticed);            // no alarm for writes that went with a disk
+CAPSTAN_NODE_MUTANT(link_proves_disk);          // nor if the link precedes the first heartbeat
+CAPSTAN_NODE_MUTANT(damaged_record_founds);     // a node with a damaged record is a founder
+CAPSTAN_NODE_MUTANT(outdated_keyspace_serves);  // keyspaces take writes during a log recovery
+CAPSTAN_NODE_MUTANT(former_replica_trusted);    // a replica that has left proves a peer outdated
+CAPSTAN_NODE_MUTANT(removed_member_rebuilds);   // a removed member is told that it lacks data
+CAPSTAN_NODE_MUTANT(unacknowledged_is_loss);    // a write that its origin never stored counts
+
+#undef CAPSTAN_NODE_MUTANT
+
+}  // namespace capstan::node::mutants
