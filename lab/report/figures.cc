@@ -235,8 +235,9 @@ bool faults_had_effect(const Figures& figures) {
          std::ranges::any_of(figures.ap.faults, delayed_writes);
 }
 
-// The absence of an effect proves nothing if the load missed most of the fault.
+// The absence of an effect proves nothing if the load may have missed most of the fault.
 bool load_covered_fault(const RunRecord& record, const Figures& figures) {
+  if (record.cp.has_uncontrolled_fault || record.ap.has_uncontrolled_fault) return false;
   const Micros middle = std::midpoint(record.plan.cut_at, record.plan.heal_at);
   return record.cp.faults.front().from <= middle && figures.cp.faulted.total.writes > 0;
 }
@@ -292,6 +293,11 @@ ModeFigures mode_figures(const WorkloadRun& run, const PlanOptions& plan) {
   if (run.mode() == Mode::kAp)
     figures.causal = judge_guarantee(ComparedLevel::kApLocal, run.history);
   figures.convergence = check_convergence(run.mode(), run.replicas.finals);
+  // Replicas must converge only after a heal, and the write ledger requires converged replicas.
+  if (run.has_uncontrolled_fault && figures.convergence.verdict == Verdict::kNo) {
+    figures.convergence.verdict = figures.accounts.verdict = Verdict::kUnknown;
+    figures.convergence.detail.insert(0, "a fault may still be in force; ");
+  }
   const auto silent = std::ranges::find(run.replicas.finals, false, &FinalState::told);
   if (run.replicas.finals.empty() || silent != run.replicas.finals.end()) {
     figures.convergence = {.verdict = Verdict::kUnknown,

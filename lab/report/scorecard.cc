@@ -394,14 +394,21 @@ std::string broken_promises(const RunRecord& record, const Figures& figures) {
       out += name + ": causally consistent: no\n" + indented(mode.causal.evidence());
     }
     if (mode.convergence.verdict != Verdict::kYes) {
-      out += name + ": the replicas did not converge: " + mode.convergence.detail + '\n';
+      out += name +
+             (mode.convergence.verdict == Verdict::kNo ? ": the replicas did not converge: "
+                                                       : ": convergence is undecided: ") +
+             mode.convergence.detail + '\n';
     }
     if (mode.accounts.verdict != Verdict::kYes) {
-      out += name + ": not every write is accounted for\n" + indented(mode.accounts.detail);
+      out += name +
+             (mode.accounts.verdict == Verdict::kNo
+                  ? ": not every write is accounted for\n"
+                  : ": the final status of the writes is undecided\n") +
+             indented(mode.accounts.detail);
     }
   }
   if (figures.cut_was_real == Verdict::kUnknown) {
-    out += "the fault was not measured: it was confirmed late, or met no write\n";
+    out += "the fault was not measured: it was confirmed late or never, or met no write\n";
   } else if (figures.cut_was_real == Verdict::kNo) {
     out += "the fault had no effect: CP refused no write and no key diverged in AP\n";
   }

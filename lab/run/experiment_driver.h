@@ -53,6 +53,7 @@ class ExperimentDriver {
   const std::vector<FaultWindow>& faults() const { return timeline_.windows(); }
   // Why the run decides nothing although it has ended.
   std::vector<std::string> problems() const;
+  bool has_uncontrolled_fault() const { return !trouble_.empty(); }
 
  private:
   enum class Phase : std::uint8_t {

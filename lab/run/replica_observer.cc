@@ -135,7 +135,7 @@ bool ReplicaObserver::advance(Micros now, bool all_sent, bool all_answered) {
     next_leader_ = now + kSampleInterval / 2;
     ask_leader();
   }
-  if (load_ended_ >= 0 && all_answered) settle(now);
+  if (load_ended_ >= 0 && all_answered && faults_.finished()) settle(now);
   return finished_;
 }
 
@@ -186,15 +186,15 @@ void ReplicaObserver::settle(Micros now) {
   run_.load_end = load_ended_;
   asking_finals_ = true;
   add_written_keys();
-  reader_.finals(std::bind_front(&ReplicaObserver::got_finals, this));
+  reader_.finals(std::bind_front(&ReplicaObserver::got_finals, this, now));
 }
 
 // settle() asks again until all nodes are equal or the wait ends.
-void ReplicaObserver::got_finals(Finals finals) {
+void ReplicaObserver::got_finals(Micros asked, Finals finals) {
   asking_finals_ = false;
   const bool equal =
       finals.whole && check_convergence(run_.mode(), finals.nodes).verdict == Verdict::kYes;
-  if (!equal && time() < settle_until_) return;
+  if (!equal && asked < settle_until_) return;
   if (!finals.whole) run_.problems.emplace_back("a node did not report its final state");
   run_.replicas.finals = std::move(finals.nodes);
   run_.conflicts = std::move(finals.conflicts);

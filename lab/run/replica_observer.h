@@ -52,7 +52,7 @@ class ReplicaObserver {
   void ask_leader();
   void ask_bytes_across(std::function<void(std::int64_t)> done);
   void settle(Micros now);
-  void got_finals(Finals finals);
+  void got_finals(Micros asked, Finals finals);
   void dump_all(bool local, std::function<void(Dumps)> done);
   void add_written_keys();
   void say(std::string text) const {

@@ -111,6 +111,8 @@ struct WorkloadRun {
   std::string unsupported = {};                        // a refusal that no retry can change
   std::vector<InvariantResult> invariants = {};        // of a script
   ReplicaObservations replicas = {};                   // of the synthetic workload
+  // An injection or a heal failed, or a node ended. The faults in force are then unknown.
+  bool has_uncontrolled_fault = false;
 
   Mode mode() const { return deployment.mode(); }
 };

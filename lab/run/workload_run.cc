@@ -229,6 +229,9 @@ class WorkloadRunner {
     for (std::size_t i = 0; i < runs_.size(); ++i) {
       loads[i].close();
       runs_[i].faults = drivers[i].faults();
+      runs_[i].has_uncontrolled_fault =
+          plan_.mixed ? std::ranges::any_of(drivers, &ExperimentDriver::has_uncontrolled_fault)
+                      : drivers[i].has_uncontrolled_fault();
       std::ranges::copy(drivers[i].problems(), std::back_inserter(runs_[i].problems));
       if (failure_) continue;
       failure_ = drivers[i].failure();

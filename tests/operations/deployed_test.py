@@ -63,14 +63,15 @@ def the_users_commands_inject_the_fault(cluster):
     (endpoints,) = prepare(cluster)
     lab = f"{options.program} lab {endpoints}"
 
-    def run(fault, code):
+    def run(fault, code, heal=f"{lab} heal"):
         return Compare("--workload=w.lua", endpoints, "--levels=ap-local", files=SCRIPT, code=code,
-                       *(f"--fault-command={fault}", f"--heal-command={lab} heal"))
+                       *(f"--fault-command={fault}", f"--heal-command={heal}"))
 
     assert run(f"test $FAULT_KIND = partition && {lab} cut $FAULT_NODES", 0).json["ap"]["faults"]
     assert "did not take effect: n2 still reached n1" in run("true", 5).text
     assert "only after its heal was due" in run(f"{lab} cut n1 && sleep 3", 5).text
     assert "code 3\nno sudo" in run(f"echo no sudo; {lab} cut n1; exit 3", 5).text
+    assert "the fault may remain" in run(f"{lab} cut n1", 5, heal=f"{lab} heal; exit 3").text
     assert_untouched(cluster)
 
 

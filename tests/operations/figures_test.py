@@ -12,9 +12,11 @@ import subprocess
 import sys
 import tempfile
 import time
+import urllib.request
 from pathlib import Path
 
 from cases import Skip, case, main, options
+from cluster import wait_until
 
 ROOT = Path(__file__).resolve().parents[2]
 RECOUNT = ROOT / "lab" / "recount.py"
@@ -154,6 +156,49 @@ def stalled_generator_causes_a_warning():
         time.sleep(0.4)
         process.send_signal(signal.SIGCONT)
         assert "Warning: The load generator could not keep up" in process.stdout.read()
+
+
+def ap_nodes(parent):
+    """Returns the process ID and the address of each AP node of a comparison, by name."""
+    nodes = {}
+    for line in run("pgrep", "-aP", str(parent)).stdout.splitlines():
+        flags = dict(word.split("=", 1) for word in line.split() if "=" in word)
+        if flags.get("--mode") == "ap":
+            nodes[flags["--name"]] = int(line.split()[0]), flags["--listen"]
+    return nodes
+
+
+def lab_faults(address, **command):
+    request = urllib.request.Request(f"http://{address}/api/v1/lab", json.dumps(command).encode(),
+                                     {"Content-Type": "application/json"})
+    try:
+        with urllib.request.urlopen(request, timeout=5) as reply:
+            return json.load(reply).get("faults")
+    except OSError:
+        return None  # the node is not running
+
+
+@case(["default", "workload"], sample=lambda kind: kind == "default")
+def a_heal_that_times_out_decides_nothing(kind):
+    """n1 misses the heal, and the partition returns as if its injection had arrived late."""
+    flags = ["--quick"] if kind == "default" else ["--levels=ap-local", "--net=loopback"]
+    with tempfile.TemporaryDirectory(prefix="capstan-test-") as out, subprocess.Popen(
+            [options.program, "compare", f"--out={out}", *LIGHT, *flags],
+            stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True) as process:
+        wait_until(lambda: len(ap_nodes(process.pid)) == 3, "the nodes")
+        nodes = ap_nodes(process.pid)
+        pid, isolated = nodes.pop("n1")
+        wait_until(lambda: lab_faults(isolated, op="show"), "the partition")
+        os.kill(pid, signal.SIGSTOP)
+        if kind == "default":  # a workload ends at the timeout
+            assert any("HEAL" in line for line in process.stdout)
+            time.sleep(3)
+            for _, address in nodes.values():
+                lab_faults(address, op="drop", drops=[{"peer": "n1", "in": True, "out": True}])
+            os.kill(pid, signal.SIGCONT)
+        text = process.stdout.read()
+    assert process.returncode == 5, f"exit code {process.returncode}\n{text}"
+    assert "n1: fault injection failed" in text and "did not converge" not in text, text
 
 
 @case(["default", "kill", "pause"], sample=lambda _: False)

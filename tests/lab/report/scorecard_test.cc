@@ -134,6 +134,33 @@ constexpr Planted kPlanted[] = {
      }},
     {"a node that died", "CP: n2 exited with code 74", Verdict::kUnknown,
      [](RunRecord& r) { r.cp.problems = {"n2 exited with code 74"}; }},
+    {"unequal nodes after a failed heal", "AP: convergence is undecided", Verdict::kUnknown,
+     [](RunRecord& r) {
+       r.ap.has_uncontrolled_fault = true;
+       r.ap.replicas.finals[1].dump["a"].value = "v3";
+       for (FinalState& node : r.ap.replicas.finals) node.lost_ids.clear();
+     }},
+    {"no effect after a failed injection", "the fault was not measured", Verdict::kUnknown,
+     [](RunRecord& r) {
+       r.cp.has_uncontrolled_fault = true;
+       r.ap.replicas.keys_with_two_values = 0;
+       std::erase_if(r.cp.history, [](const Operation& op) { return !op.acknowledged(); });
+     }},
+    {"a failed heal excuses no stale read", " linearizable no -\n", Verdict::kNo,
+     [](RunRecord& r) {
+       r.cp.has_uncontrolled_fault = true;
+       r.cp.history.push_back(read_at(2, "a", "v1", 8 * kSecond));
+     }},
+    {"a failed heal excuses no loss on equal nodes", "accounted for no 2/3 3/3", Verdict::kNo,
+     [](RunRecord& r) {
+       r.cp.has_uncontrolled_fault = true;
+       for (FinalState& node : r.cp.replicas.finals) node.dump["a"] = {"v3", 3};
+     }},
+    {"a failed heal excuses no other cluster", " replicas converged yes no", Verdict::kNo,
+     [](RunRecord& r) {
+       r.cp.has_uncontrolled_fault = true;
+       r.ap.replicas.finals[1].dump["a"].value = "v3";
+     }},
     {"final states missing", " replicas converged yes unknown", Verdict::kUnknown,
      [](RunRecord& r) {
        r.ap.replicas.finals.clear();
