@@ -14,7 +14,7 @@ ComparisonResult run_comparison(const ComparisonOptions& options) {
   RunRecord record{.plan = plan, .version = std::string(node::kVersion)};
   PictureLog dashboard;
   RunOptions run = options.run;
-  if (options.pictures) run.on_dashboard = std::bind_front(&PictureLog::take, &dashboard);
+  if (options.pictures) run.on_tick = std::bind_front(&PictureLog::advance, &dashboard);
   run.on_event = [&](const Event& event) {
     if (options.run.on_event) options.run.on_event(event);
     record.events.push_back(event);

@@ -1,7 +1,9 @@
 #include "lab/report/replay.h"
 
-#include <algorithm>
-#include <nlohmann/json.hpp>
+#include <simdjson.h>
+
+#include <span>
+#include <string_view>
 #include <utility>
 
 #include "web/files.h"
@@ -9,9 +11,7 @@
 namespace capstan::lab {
 namespace {
 
-using Json = nlohmann::ordered_json;
-
-constexpr long long kIntervalMs = 350;
+constexpr Micros kSnapshotInterval = 400 * kMillisecond;
 
 constexpr const char* kOfNode[] = {"keys",   "role",    "term",   "applied",   "digest",
                                    "vector", "voters",  "quorum", "reachable", "reads",
@@ -19,28 +19,34 @@ constexpr const char* kOfNode[] = {"keys",   "role",    "term",   "applied",   "
 constexpr const char* kOfPeer[] = {
     "name", "self", "reachable", "lacks_keys", "round_trip_micros", "last_heard_ago_micros"};
 
-template <std::size_t n>
-Json only(const Json& from, const char* const (&names)[n]) {
-  Json out = Json::object();
-  for (const char* name : names) {
-    if (from.contains(name)) out[name] = from[name];
-  }
-  return out;
+void append_item(std::string& list, const std::string& item) {
+  if (!list.empty()) list += ',';
+  list += item;
 }
 
-Json shortened(const Json& node) {
-  Json out{{"name", node.value("name", "")}, {"silent_ms", node.value("silent_ms", -1)}};
-  const auto reply = node.find("reply");
-  if (reply == node.end() || !reply->is_object() || !reply->contains("status")) {
-    out["reply"] = nullptr;
-    return out;
+// The named fields of an object as JSON, without its braces.
+std::string only(simdjson::dom::element from, std::span<const char* const> names) {
+  std::string fields;
+  for (const char* name : names) {
+    if (simdjson::dom::element value; from[name].get(value) == simdjson::SUCCESS)
+      append_item(fields, '"' + std::string(name) + "\":" + simdjson::minify(value));
   }
-  const Json& status = (*reply)["status"];
-  Json kept = only(status, kOfNode);
-  for (const Json& peer : status.value("peers", Json::array()))
-    kept["peers"].push_back(only(peer, kOfPeer));
-  out["reply"]["status"] = std::move(kept);
-  return out;
+  return fields;
+}
+
+// Empty if the reply has no status. This runs in the load generator's thread, so it uses simdjson.
+std::string shortened(const std::string& reply) {
+  simdjson::dom::parser parser;
+  simdjson::dom::element status;
+  simdjson::dom::array members;
+  if (parser.parse(reply)["status"].get(status) != simdjson::SUCCESS ||
+      status["peers"].get(members) != simdjson::SUCCESS)
+    return "";
+  std::string fields = only(status, kOfNode), peers;
+  for (const simdjson::dom::element peer : members)
+    append_item(peers, '{' + only(peer, kOfPeer) + '}');
+  append_item(fields, "\"peers\":[" + peers + ']');
+  return "{\"status\":{" + fields + "}}";
 }
 
 // One script of several modules: they have no names in common, and a page opened from a file may
@@ -61,42 +67,48 @@ std::string bundled() {
   return out;
 }
 
-// At first the node that is looked at has not heard of the others.
-bool has_heard_all(const Json& picture) {
-  return std::ranges::all_of(picture.value("groups", Json::array()), [](const Json& group) {
-    return std::ranges::none_of(group.value("nodes", Json::array()), [](const Json& node) {
-      return node.value("reply", Json()).is_null();
-    });
+}  // namespace
+
+void PictureLog::advance(const std::vector<Nodes*>& clusters) {
+  const Micros now = clusters.front()->now();
+  if (now < next_step_) return;
+  next_step_ = now + kSnapshotInterval / 2;
+  if (!std::exchange(has_polled_, !has_polled_)) {
+    for (Nodes* cluster : clusters) {
+      for (std::uint32_t node = 0; node < cluster->size(); ++node) poll(*cluster, node);
+    }
+    return;
+  }
+  if (!first_) first_ = now;
+  std::string groups;
+  for (const Nodes* cluster : clusters) append_item(groups, group_json(*cluster));
+  pictures_.push_back("{\"at\":" + std::to_string((now - *first_) / kMillisecond) +
+                      ",\"groups\":[" + groups + "]}");
+}
+
+void PictureLog::poll(Nodes& cluster, std::uint32_t node) {
+  LastStatus& last = statuses_[{&cluster, node}];
+  if (!last.poll.begin(cluster.now(), 0)) return;
+  cluster.status_json(node, [&cluster, &last](const std::string& reply) {
+    last.poll.end();
+    std::string kept = shortened(reply);
+    if (kept.empty()) return;
+    last.reply = std::move(kept);
+    last.received = cluster.now();
   });
 }
 
-}  // namespace
-
-void PictureLog::take(std::string_view piece) {
-  rest_ += piece;
-  for (std::size_t end; (end = rest_.find("\n\n")) != std::string::npos; rest_.erase(0, end + 2)) {
-    constexpr std::string_view kData = "data: ";
-    if (!rest_.starts_with(kData)) continue;
-    const Json picture =
-        Json::parse(rest_.begin() + kData.size(), rest_.begin() + static_cast<std::ptrdiff_t>(end),
-                    nullptr, false);
-    if (!picture.is_object()) continue;
-    if (!first_ && !has_heard_all(picture)) continue;
-    const long long at = picture.value("at", 0LL);
-    if (first_ && at - last_ < kIntervalMs) continue;
-    if (!first_) first_ = at;
-    last_ = at;
-    Json out{{"at", at - *first_}, {"groups", Json::array()}};
-    for (const Json& group : picture.value("groups", Json::array())) {
-      Json kept{{"mode", group.value("mode", "")},
-                {"keyspace", group.value("keyspace", "")},
-                {"nodes", Json::array()}};
-      for (const Json& node : group.value("nodes", Json::array()))
-        kept["nodes"].push_back(shortened(node));
-      out["groups"].push_back(std::move(kept));
-    }
-    pictures_.push_back(out.dump(-1, ' ', false, Json::error_handler_t::replace));
+// The lab chooses the names and the prefix, so they need no escaping.
+std::string PictureLog::group_json(const Nodes& cluster) {
+  std::string nodes;
+  for (std::uint32_t node = 0; node < cluster.size(); ++node) {
+    const LastStatus& last = statuses_[{&cluster, node}];
+    const auto silent_ms = last.received ? (cluster.now() - *last.received) / kMillisecond : -1;
+    append_item(nodes, R"({"name":")" + node_name(node) + R"(","silent_ms":)" +
+                           std::to_string(silent_ms) + ",\"reply\":" + last.reply + '}');
   }
+  return R"({"mode":")" + std::string(to_text(cluster.mode())) + R"(","keyspace":")" +
+         cluster.keyspace() + R"(","nodes":[)" + nodes + "]}";
 }
 
 std::string replay_html(const std::vector<std::string>& pictures) {

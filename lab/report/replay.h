@@ -1,24 +1,41 @@
 // The run again, within the report: the dashboard's own pictures, and its own modules to draw them.
 #pragma once
 
+#include <cstdint>
+#include <map>
 #include <optional>
 #include <string>
-#include <string_view>
+#include <utility>
 #include <vector>
+
+#include "lab/run/nodes.h"
+#include "lab/run/poll_gate.h"
 
 namespace capstan::lab {
 
-// Collects pictures as they come from /api/v1/events, in pieces, and keeps of every other what is
-// drawn: enough to see, in a report of less than 400 KB.
+// Polls the nodes and records status snapshots in the format of /api/v1/events. It keeps only the
+// fields that are drawn, for a report of less than 400 KB.
+//
+// Invariants: each node has at most one poll outstanding, and a silent node delays no snapshot.
 class PictureLog {
  public:
-  void take(std::string_view piece);
+  // Call about every millisecond with the same clusters. The log must outlive them.
+  void advance(const std::vector<Nodes*>& clusters);
   std::vector<std::string> pictures() { return std::move(pictures_); }
 
  private:
-  std::string rest_;
-  std::optional<long long> first_;  // when the first was taken, ms
-  long long last_ = 0;              // and the last that was kept
+  struct LastStatus {
+    PollGate poll = {};
+    std::string reply = "null";
+    std::optional<Micros> received = {};
+  };
+  void poll(Nodes& cluster, std::uint32_t node);
+  std::string group_json(const Nodes& cluster);
+
+  std::map<std::pair<const Nodes*, std::uint32_t>, LastStatus> statuses_;
+  std::optional<Micros> first_;  // the time of the first snapshot
+  Micros next_step_ = 0;
+  bool has_polled_ = false;  // polls and snapshots alternate
   std::vector<std::string> pictures_;
 };
 

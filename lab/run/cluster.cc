@@ -175,10 +175,9 @@ void Cluster::post(std::uint32_t node, RequestBody body, ReplyCallback done) {
        });
 }
 
-void Cluster::watch_dashboard(std::uint32_t node, std::function<void(std::string_view)> on_piece) {
-  net::HttpCall stream = nodes_[node].call("GET", "/api/v1/events", "", 0);
-  stream.on_body = std::move(on_piece);
-  http_->call(std::move(stream), [](const Result<net::HttpResponse>&) {});
+void Cluster::status_json_of(Epoch keyspace, std::uint32_t node, const TextCallback& done) {
+  call(node, "GET", "/api/v1/status?" + epoch_query(keyspace), "",
+       [done](Result<net::HttpResponse> response) { done(response ? response->body : ""); });
 }
 
 void Cluster::status_of(Epoch keyspace, std::uint32_t node,

@@ -71,8 +71,9 @@ class Cluster final : public Nodes {
   using ReplyCallback = std::function<void(Result<net::ApiReply>)>;
   void get(std::uint32_t node, const std::string& path, ReplyCallback done);
   void post(std::uint32_t node, RequestBody body, ReplyCallback done);
-  // Passes on the event stream of a node's dashboard, piece by piece, while the loop runs.
-  void watch_dashboard(std::uint32_t node, std::function<void(std::string_view)> on_piece);
+  void status_json(std::uint32_t node, const TextCallback& done) override {
+    status_json_of({}, node, done);
+  }
   void status(std::uint32_t node, std::function<void(Result<StatusResult>)> done) override {
     status_of({}, node, std::move(done));
   }
@@ -89,6 +90,7 @@ class Cluster final : public Nodes {
   // The same of a keyspace with a group of its own, by its epoch; 0: the cluster's.
   void status_of(Epoch keyspace, std::uint32_t node,
                  std::function<void(Result<StatusResult>)> done);
+  void status_json_of(Epoch keyspace, std::uint32_t node, const TextCallback& done);
   void books_of(Epoch keyspace, std::uint32_t node, std::function<void(Result<BooksResult>)> done);
   // `found` holds the pages that were already read.
   void conflicts_of(Epoch keyspace, std::uint32_t node,

@@ -7,17 +7,21 @@ namespace capstan::lab {
 
 void FaultVerifier::advance(Micros now) {
   using enum FaultTimeline::Stage;
-  if (findings_.empty() || now < next_poll_) return;
-  next_poll_ = now + 100 * kMillisecond;
-  if (plan_.needs_leader && nodes_.mode() == Mode::kCp && timeline_.stage(0) == kPlanned) {
+  constexpr Micros kPollInterval = 100 * kMillisecond;
+  if (findings_.empty()) return;
+  if (plan_.needs_leader && nodes_.mode() == Mode::kCp && timeline_.stage(0) == kPlanned &&
+      leader_poll_.begin(now, kPollInterval)) {
     nodes_.let_lead(*plan_.leader, [this](bool leads) {
+      leader_poll_.end();
       if (timeline_.stage(0) == kPlanned) leads_ = leads;
     });
   }
   for (std::size_t i = 0; i < findings_.size(); ++i) {
     const Fault fault = timeline_.windows()[i].fault;
     const bool isolates = fault == Fault::kCut || fault == Fault::kPause || fault == Fault::kKill;
-    if (isolates && timeline_.stage(i) == kActive && !findings_[i].confirmed) observe(i, now);
+    if (isolates && timeline_.stage(i) == kActive && !findings_[i].confirmed &&
+        findings_[i].poll.begin(now, kPollInterval))
+      observe(i, now);
   }
 }
 
@@ -27,6 +31,7 @@ void FaultVerifier::observe(std::size_t window, Micros now) {
   const std::uint32_t observer = fault.sides.at(1).front();
   nodes_.status(observer, [this, window, &fault, observer, is_overdue, now,
                            asked = nodes_.now()](const Result<StatusResult>& status) {
+    findings_[window].poll.end();
     // A late reply can come from a node that was paused, and has not updated its view.
     if (!status || nodes_.now() - asked > 100 * kMillisecond ||
         timeline_.stage(window) != FaultTimeline::Stage::kActive)

@@ -5,12 +5,14 @@
 // - Each fault is in force before its heal is due.
 //
 // A fault that is too short for failure detection is neither confirmed nor reported.
+// At most one poll is in flight for the leader, and one for each fault.
 #pragma once
 
 #include <string>
 #include <vector>
 
 #include "lab/run/fault_timeline.h"
+#include "lab/run/poll_gate.h"
 
 namespace capstan::lab {
 
@@ -29,6 +31,7 @@ class FaultVerifier {
   struct Finding {
     bool confirmed = false;
     std::string objection = {};
+    PollGate poll = {};
   };
   void observe(std::size_t window, Micros now);
 
@@ -36,7 +39,7 @@ class FaultVerifier {
   const PlanOptions& plan_;
   const FaultTimeline& timeline_;
   std::vector<Finding> findings_;  // by window
-  Micros next_poll_ = 0;
+  PollGate leader_poll_;
   bool leads_ = true;
 };
 

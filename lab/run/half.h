@@ -39,6 +39,11 @@ class Half : public Nodes {
   void status(std::uint32_t node, std::function<void(Result<StatusResult>)> done) override {
     cluster_.status_of(epoch_, node, std::move(done));
   }
+  void status_json(std::uint32_t node, const TextCallback& done) override {
+    constexpr Epoch kDefaultKeyspace{1};  // epoch 0 would count the requests of both halves
+    cluster_.status_json_of(epoch_ ? epoch_ : kDefaultKeyspace, node, done);
+  }
+  std::string keyspace() const override { return epoch_ ? prefix_ : ""; }
   void books(std::uint32_t node, std::function<void(Result<BooksResult>)> done) override {
     cluster_.books_of(epoch_, node, std::move(done));
   }

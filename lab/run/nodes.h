@@ -43,6 +43,10 @@ class Nodes {
   // CP: has it lead; again and again, until it does.
   virtual void let_lead(std::uint32_t node, std::function<void(bool)> done) = 0;
   virtual void status(std::uint32_t node, std::function<void(Result<StatusResult>)> done) = 0;
+  // The undecoded reply to /api/v1/status. It is empty if the node gives none.
+  using TextCallback = std::function<void(const std::string&)>;
+  virtual void status_json(std::uint32_t, const TextCallback& done) { done(""); }
+  virtual std::string keyspace() const { return ""; }  // its prefix; empty for the default one
   virtual void books(std::uint32_t node, std::function<void(Result<BooksResult>)> done) = 0;
   // Everything in the node's conflict log.
   virtual void conflicts(std::uint32_t node,

@@ -61,9 +61,18 @@ void ReplicaObserver::on_finish(const Operation& op) {
   }
 }
 
+// The report names the durability, the leader at the fault and the leader of the majority side.
+bool ReplicaObserver::needs_status(Micros now) const {
+  if (run_.replicas.durability.empty()) return true;
+  if (run_.mode() != Mode::kCp || plan_.fault == Fault::kNone) return false;
+  if (!cut_ordered_) return now >= plan_.cut_at - kSecond;
+  return majority_ && !said_accepting_ && !healed_;
+}
+
 void ReplicaObserver::ask_leader() {
   // Only the majority side, if there is one, has a leader during a partition.
   nodes_.status(plan_.sides[majority_.value_or(0)].front(), [this](Result<StatusResult> status) {
+    leader_poll_.end();
     if (!status) return;
     leader_ = status->leader_name;
     term_ = status->term;
@@ -96,9 +105,8 @@ void ReplicaObserver::dump_all(bool local, std::function<void(Dumps)> done) {
 }
 
 void ReplicaObserver::sample(Micros now) {
-  sampling_ = true;
   dump_all(true, [this, now](const Dumps& dumps) {
-    sampling_ = false;
+    sample_poll_.end();
     if (std::ranges::all_of(dumps, [](const auto& dump) { return dump != nullptr; })) {
       sampled(now, dumps);
     }
@@ -127,14 +135,10 @@ void ReplicaObserver::sampled(Micros asked, const Dumps& dumps) {
 bool ReplicaObserver::advance(Micros now, bool all_sent, bool all_answered) {
   if (load_ended_ < 0 && all_sent && (healed_ || plan_.fault == Fault::kNone)) load_ended_ = now;
   const bool heal_watch = healed_ && run_.replicas.equal_after < 0;
-  if (!sampling_ && now >= next_sample_ && (load_ended_ < 0 || heal_watch)) {
-    next_sample_ = now + (heal_watch ? kHealSampleInterval : kSampleInterval);
-    sample(now);
-  }
-  if (now >= next_leader_ && load_ended_ < 0) {
-    next_leader_ = now + kSampleInterval / 2;
+  const Micros interval = heal_watch ? kHealSampleInterval : kSampleInterval;
+  if ((load_ended_ < 0 || heal_watch) && sample_poll_.begin(now, interval)) sample(now);
+  if (load_ended_ < 0 && needs_status(now) && leader_poll_.begin(now, kSampleInterval / 2))
     ask_leader();
-  }
   if (load_ended_ >= 0 && all_answered && faults_.finished()) settle(now);
   return finished_;
 }
@@ -153,7 +157,7 @@ void ReplicaObserver::follow_fault(Micros now) {
   if (now >= plan_.heal_at - kProbeBeforeHeal && !std::exchange(probed_, true))
     probe_two_values(now);
   if (stage != kHealed || std::exchange(healed_, true)) return;
-  next_sample_ = fault().to;
+  sample_poll_.skip_wait();
   if (narration_.shared_events) narration_.say({now, "HEAL", ""});
 }
 
@@ -179,19 +183,18 @@ void ReplicaObserver::probe_two_values(Micros now) {
 }
 
 void ReplicaObserver::settle(Micros now) {
-  if (finished_ || asking_finals_) return;
+  if (finished_) return;
   if (settle_until_ < 0) settle_until_ = now + kConvergeTimeout;
   const bool sees_equal = !healed_ || run_.replicas.equal_after >= 0 || now > settle_until_;
-  if (!sees_equal) return;
+  if (!sees_equal || !final_poll_.begin(now, kSampleInterval)) return;
   run_.load_end = load_ended_;
-  asking_finals_ = true;
   add_written_keys();
   reader_.finals(std::bind_front(&ReplicaObserver::got_finals, this, now));
 }
 
 // settle() asks again until all nodes are equal or the wait ends.
 void ReplicaObserver::got_finals(Micros asked, Finals finals) {
-  asking_finals_ = false;
+  final_poll_.end();
   const bool equal =
       finals.whole && check_convergence(run_.mode(), finals.nodes).verdict == Verdict::kYes;
   if (!equal && asked < settle_until_) return;

@@ -5,7 +5,7 @@
 //   after the heal    measures the time and the traffic until the replicas converge
 //   after the load    reads the final states, again until they are equal or a timeout passes
 //
-// Invariants: it writes no key, and at most one sample and one final read are in flight.
+// Invariants: it writes no key, and each kind of poll has at most one round in flight.
 #pragma once
 
 #include <cstdint>
@@ -17,6 +17,7 @@
 
 #include "lab/run/divergence_meter.h"
 #include "lab/run/fault_timeline.h"
+#include "lab/run/poll_gate.h"
 #include "lab/run/replica_reader.h"
 #include "lab/run/run_record.h"
 
@@ -49,6 +50,7 @@ class ReplicaObserver {
   }
   void sample(Micros now);
   void sampled(Micros asked, const Dumps& dumps);
+  bool needs_status(Micros now) const;
   void ask_leader();
   void ask_bytes_across(std::function<void(std::int64_t)> done);
   void settle(Micros now);
@@ -74,8 +76,7 @@ class ReplicaObserver {
   DivergenceMeter divergence_;
 
   std::size_t keys_added_ = 0;  // the entries of the history whose keys the reader has
-  bool sampling_ = false;
-  Micros next_sample_ = 0, next_leader_ = 0;
+  PollGate sample_poll_, leader_poll_, final_poll_;
   bool cut_ordered_ = false, cut_done_ = false, probed_ = false, healed_ = false;
   bool said_accepting_ = false;
   std::string leader_;
@@ -83,7 +84,7 @@ class ReplicaObserver {
   std::uint64_t differed_ = 0;       // keys, when the heal was ordered
   std::int64_t bytes_at_heal_ = -1;  // from ask_bytes_across()
   Micros load_ended_ = -1, settle_until_ = -1;
-  bool asking_finals_ = false, finished_ = false;
+  bool finished_ = false;
 };
 
 }  // namespace capstan::lab

@@ -33,7 +33,7 @@ inline VirtualClusterOptions virtual_options(Mode mode, const PlanOptions& plan)
   return {mode, plan.nodes, plan.seed, plan.links, plan.durability};
 }
 
-class VirtualCluster final : public Nodes {
+class VirtualCluster : public Nodes {
  public:
   // `time` outlives it. All nodes start at once.
   VirtualCluster(VirtualTime& time, VirtualClusterOptions options);

@@ -198,15 +198,7 @@ class WorkloadRunner {
     if (!started) return started;
     if (options_.on_start && plan_.net != Network::kNetns)
       options_.on_start("http://127.0.0.1:" + std::to_string(first.port(0)) + '/');
-    bool watches = false;
-    return drive(clusters, [&](const auto& tick) {
-      return processes.drive([&] {
-        // The usual faults do not affect the last node.
-        if (options_.on_dashboard && has_started_ && !std::exchange(watches, true))
-          first.watch_dashboard(plan_.nodes - 1, options_.on_dashboard);
-        return tick();
-      });
-    });
+    return drive(clusters, std::bind_front(&ProcessRun::drive, &processes));
   }
 
   Status drive(const std::vector<Nodes*>& clusters, const TickLoop& loop) {
@@ -223,7 +215,7 @@ class WorkloadRunner {
       drivers.emplace_back(*clusters[i], loads[i], plan_, workload_.faults);
     }
     Status ended = loop([&] {
-      has_started_ = drivers[0].has_started();
+      if (options_.on_tick && drivers[0].has_started()) options_.on_tick(clusters);
       return ExperimentDriver::tick(drivers);
     });
     for (std::size_t i = 0; i < runs_.size(); ++i) {
@@ -246,7 +238,6 @@ class WorkloadRunner {
   const RunOptions& options_;
   std::vector<WorkloadRun> runs_;
   std::optional<RunFailure> failure_;
-  bool has_started_ = false;
 };
 
 }  // namespace

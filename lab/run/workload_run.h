@@ -5,7 +5,6 @@
 #include <expected>
 #include <functional>
 #include <string>
-#include <string_view>
 #include <vector>
 
 #include "lab/run/deployed_cluster.h"
@@ -20,9 +19,10 @@ Status check_workload_size(const Workload& workload, const PlanOptions& plan);
 struct RunOptions {
   DeployedOptions deployed = {};  // for Network::kDeployed
   std::function<void(const Event&)> on_event = {};
-  // For local processes: the URL of the dashboard, and the pieces of its event stream under load.
+  // For local processes: the URL of the dashboard.
   std::function<void(const std::string& url)> on_start = {};
-  std::function<void(std::string_view)> on_dashboard = {};
+  // Called every millisecond from the start of the load.
+  std::function<void(const std::vector<Nodes*>&)> on_tick = {};
 };
 
 // Runs the deployments at the same time, and returns a record for each. If there are two, the first
