@@ -6,7 +6,7 @@ namespace {
 // Two connections that act as one: gRPC for registers and RESP for the other types.
 class DualBenchClient final : public BenchClient, private BenchClient::Listener {
  public:
-  DualBenchClient(net::Loop& loop, const BenchPlan& plan, const BenchEndpoint& at,
+  DualBenchClient(net::Loop& loop, const BenchPlan& plan, const NodeAddress& at,
                   BenchClient::Listener& listener)
       : listener_(listener),
         grpc_(connect_grpc(loop, plan, at, *this)),
@@ -33,7 +33,7 @@ class DualBenchClient final : public BenchClient, private BenchClient::Listener 
 }  // namespace
 
 std::unique_ptr<BenchClient> BenchClient::connect(net::Loop& loop, const BenchPlan& plan,
-                                                  const BenchEndpoint& at, Listener& listener) {
+                                                  const NodeAddress& at, Listener& listener) {
   if (plan.protocol == BenchProtocol::kGrpc) return connect_grpc(loop, plan, at, listener);
   if (plan.protocol == BenchProtocol::kResp) return connect_resp(loop, plan, at, listener);
   return std::make_unique<DualBenchClient>(loop, plan, at, listener);

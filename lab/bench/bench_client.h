@@ -34,7 +34,7 @@ class BenchClient {
 
   // Uses the plan's protocol. All arguments must outlive the client.
   static std::unique_ptr<BenchClient> connect(net::Loop& loop, const BenchPlan& plan,
-                                              const BenchEndpoint& at, Listener& listener);
+                                              const NodeAddress& at, Listener& listener);
   virtual ~BenchClient() = default;
   virtual bool ready() const = 0;
   virtual void send(std::uint32_t id, const BenchRequest& request) = 0;  // requires ready()
@@ -42,8 +42,8 @@ class BenchClient {
 
 // gRPC supports only registers, and RESP has no scans.
 std::unique_ptr<BenchClient> connect_grpc(net::Loop& loop, const BenchPlan& plan,
-                                          const BenchEndpoint& at, BenchClient::Listener& listener);
+                                          const NodeAddress& at, BenchClient::Listener& listener);
 std::unique_ptr<BenchClient> connect_resp(net::Loop& loop, const BenchPlan& plan,
-                                          const BenchEndpoint& at, BenchClient::Listener& listener);
+                                          const NodeAddress& at, BenchClient::Listener& listener);
 
 }  // namespace capstan::lab

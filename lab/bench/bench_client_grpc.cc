@@ -6,18 +6,17 @@ namespace {
 
 class GrpcBenchClient final : public BenchClient {
  public:
-  GrpcBenchClient(net::Loop& loop, const BenchPlan& plan, const BenchEndpoint& at,
-                  Listener& listener)
+  GrpcBenchClient(net::Loop& loop, const BenchPlan& plan, const NodeAddress& at, Listener& listener)
       : listener_(listener), deadline_(plan.deadline) {
     get_.serializable = plan.serializable;
     client_ = net::GrpcClient::connect(
         loop, at.host, at.port,
         [&listener, &at](net::GrpcClient::State state, const std::string& why) {
           if (state == net::GrpcClient::State::kReady) return listener.on_ready();
-          listener.on_closed({ErrorCode::kNotFound, at.name() + ": " + why});
+          listener.on_closed({ErrorCode::kNotFound, at.host_and_port() + ": " + why});
         },
         at.tls ? plan.tls : nullptr);
-    client_->set_token(at.token);
+    if (at.login_token) client_->set_token(*at.login_token);
     client_->set_consistency(plan.consistency);
   }
 
@@ -59,8 +58,7 @@ class GrpcBenchClient final : public BenchClient {
 }  // namespace
 
 std::unique_ptr<BenchClient> connect_grpc(net::Loop& loop, const BenchPlan& plan,
-                                          const BenchEndpoint& at,
-                                          BenchClient::Listener& listener) {
+                                          const NodeAddress& at, BenchClient::Listener& listener) {
   return std::make_unique<GrpcBenchClient>(loop, plan, at, listener);
 }
 

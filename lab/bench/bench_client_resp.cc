@@ -24,8 +24,7 @@ BenchReply classify_resp(const redisReply& reply) {
 
 class RespBenchClient final : public BenchClient, private net::StreamEvents {
  public:
-  RespBenchClient(net::Loop& loop, const BenchPlan& plan, const BenchEndpoint& at,
-                  Listener& listener)
+  RespBenchClient(net::Loop& loop, const BenchPlan& plan, const NodeAddress& at, Listener& listener)
       : loop_(loop), plan_(plan), at_(at), listener_(listener), timer_(loop) {
     stream_ = net::TcpStream::connect(loop, at.host, at.port, *this, at.tls ? plan.tls : nullptr);
     stream_->set_queue_bytes_max(SIZE_MAX);  // the in-flight limit bounds the queue
@@ -125,7 +124,7 @@ class RespBenchClient final : public BenchClient, private net::StreamEvents {
   void on_close(net::CloseReason, const std::string& text) override { close(text); }
 
   void close(const std::string& why, ErrorCode code = ErrorCode::kNotFound) {
-    const Error error{code, at_.name() + ": " + why};
+    const Error error{code, at_.host_and_port() + ": " + why};
     ready_ = false;
     stream_.reset();
     for (const Pending& request : std::exchange(pending_, {})) {
@@ -136,7 +135,7 @@ class RespBenchClient final : public BenchClient, private net::StreamEvents {
 
   net::Loop& loop_;
   const BenchPlan& plan_;
-  const BenchEndpoint& at_;
+  const NodeAddress& at_;
   Listener& listener_;
   net::Timer timer_;
   std::unique_ptr<redisReader, void (*)(redisReader*)> reader_{redisReaderCreate(),
@@ -151,8 +150,7 @@ class RespBenchClient final : public BenchClient, private net::StreamEvents {
 }  // namespace
 
 std::unique_ptr<BenchClient> connect_resp(net::Loop& loop, const BenchPlan& plan,
-                                          const BenchEndpoint& at,
-                                          BenchClient::Listener& listener) {
+                                          const NodeAddress& at, BenchClient::Listener& listener) {
   return std::make_unique<RespBenchClient>(loop, plan, at, listener);
 }
 

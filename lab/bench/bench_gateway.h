@@ -1,4 +1,4 @@
-// Calls to etcd's JSON gateway, which Capstan serves too. `tls` must offer http/1.1.
+// Calls to etcd's JSON gateway, which Capstan serves too.
 #pragma once
 
 #include "lab/bench/bench_loop.h"
@@ -7,12 +7,11 @@
 namespace capstan::lab {
 
 // errors  kNotFound  no endpoint is the leader
-Result<BenchEndpoint> find_leader(BenchLoop& loop, const std::vector<BenchEndpoint>& endpoints,
-                                  const std::shared_ptr<net::TlsContext>& tls);
+Result<NodeAddress> find_leader(BenchLoop& loop, const std::vector<NodeAddress>& endpoints);
 
 // Stores a token for the plan's user in each endpoint that has authentication enabled.
 //   errors  kInvalid   the login was refused
 //           kNotFound  any other cause
-Status fetch_tokens(BenchLoop& loop, BenchPlan& plan, const std::shared_ptr<net::TlsContext>& tls);
+Status fetch_tokens(BenchLoop& loop, BenchPlan& plan);
 
 }  // namespace capstan::lab

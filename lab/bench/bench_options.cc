@@ -1,7 +1,8 @@
 #include "lab/bench/bench_options.h"
 
-#include <algorithm>
 #include <charconv>
+
+#include "lab/run/user_input.h"
 
 namespace capstan::lab {
 namespace {
@@ -72,12 +73,6 @@ constexpr Option kBenchOptions[] = {
 
 std::span<const node::Option> bench_options() { return kBenchOptions; }
 
-std::optional<BenchOperation> bench_operation_named(std::string_view word) {
-  const auto* found = std::ranges::find(kBenchOperations, word);
-  if (found == std::end(kBenchOperations)) return std::nullopt;
-  return static_cast<BenchOperation>(found - kBenchOperations);
-}
-
 std::optional<BenchLoad> parse_bench_load(std::string_view item) {
   const auto count = [](std::string_view digits, std::uint32_t high) {
     std::uint32_t value = 0;
@@ -85,9 +80,11 @@ std::optional<BenchLoad> parse_bench_load(std::string_view item) {
     return end == digits.end() && value <= high ? value : 0;
   };
   const std::size_t colon = item.find(':'), times = item.find('x', colon);
-  const auto operation = bench_operation_named(item.substr(0, colon));
-  if (!operation || times == std::string_view::npos) return std::nullopt;
-  const BenchLoad load{*operation,
+  BenchOperation operation = {};
+  if (!take_word(kBenchOperations, item.substr(0, colon), operation) ||
+      times == std::string_view::npos)
+    return std::nullopt;
+  const BenchLoad load{operation,
                        count(item.substr(colon + 1, times - colon - 1), kBenchClientsMax),
                        count(item.substr(times + 1), kBenchInflightMax)};
   const std::uint64_t open = std::uint64_t{load.clients} * load.inflight;

@@ -27,7 +27,6 @@ struct BenchLoad {
 };
 
 std::span<const node::Option> bench_options();
-std::optional<BenchOperation> bench_operation_named(std::string_view word);
 // Empty if the item is malformed or exceeds the limits above.
 std::optional<BenchLoad> parse_bench_load(std::string_view item);
 

@@ -12,23 +12,11 @@
 #include "core/api/consistency.h"
 #include "core/util/metrics.h"
 #include "core/util/time.h"
+#include "lab/run/client_transport.h"
 #include "lab/run/outcome_counts.h"
 #include "lab/run/workload.h"
 
-namespace capstan::net {
-class TlsContext;
-}
-
 namespace capstan::lab {
-
-struct BenchEndpoint {
-  std::string host = {};
-  std::uint16_t port = 0;
-  bool tls = false;
-  std::string token = {};  // of a gRPC login
-
-  std::string name() const { return host + ':' + std::to_string(port); }
-};
 
 // The operations from kSet on exist only in RESP. kHset and kZadd use one collection, in which the
 // plan's keys are the fields or members.
@@ -60,8 +48,8 @@ struct BenchPart {
 inline constexpr std::uint64_t kGrowthParts = 5;
 
 struct BenchPlan {
-  std::vector<BenchEndpoint> endpoints = {};  // connections are assigned round robin
-  std::shared_ptr<net::TlsContext> tls = {};
+  std::vector<NodeAddress> endpoints = {};    // connections are assigned round robin
+  std::shared_ptr<net::TlsContext> tls = {};  // for the load; that of an endpoint offers HTTP/1.1
   BenchProtocol protocol = BenchProtocol::kGrpc;
   std::string user = {}, password = {};  // no login if `user` is empty
   bool serializable = false;             // gRPC reads use the node's local state

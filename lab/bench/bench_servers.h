@@ -36,7 +36,7 @@ class BenchServers {
   Status check();
 
   // The leader or primary comes first.
-  const std::vector<BenchEndpoint>& endpoints() const { return endpoints_; }
+  const std::vector<NodeAddress>& endpoints() const { return endpoints_; }
   bool data_in_memory() const;  // on tmpfs, where fsync does nothing
   double cpu_seconds() const;   // of all nodes since their start
   Result<std::vector<NodeUsage>> usage() const;
@@ -58,7 +58,7 @@ class BenchServers {
   std::unique_ptr<Nodes> cluster_;               // Capstan or etcd
   std::vector<ServerProcess> redis_;
   std::vector<ChildProcess*> processes_;  // by node, of either
-  std::vector<BenchEndpoint> endpoints_;
+  std::vector<NodeAddress> endpoints_;
 };
 
 }  // namespace capstan::lab

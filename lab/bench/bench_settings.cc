@@ -4,10 +4,10 @@
 #include <cctype>
 #include <filesystem>
 #include <sstream>
+#include <tuple>
 
 #include "lab/bench/bench_requests.h"
 #include "lab/run/user_input.h"
-#include "node/config/addresses.h"
 #include "node/config/terminal.h"
 #include "node/config/tls_flags.h"
 
@@ -71,13 +71,6 @@ class BenchFlags {
       expect(name, std::to_string(low) + " to " + std::to_string(high));
     return static_cast<std::uint32_t>(std::clamp(value, low, high));
   }
-  std::ptrdiff_t choice(std::string_view name, std::initializer_list<std::string_view> words,
-                        std::string_view accepted) {
-    const auto* found = std::ranges::find(words, flags_.text(name));
-    if (found != words.end()) return found - words.begin();
-    expect(name, accepted);
-    return 0;
-  }
   std::vector<std::string> list(std::string_view name) const {
     std::istringstream text(flags_.text(name) + ',');
     std::vector<std::string> items;
@@ -118,9 +111,10 @@ class BenchFlags {
 
 void BenchFlags::read_endpoints() {
   for (const std::string& item : list("endpoints")) {
-    const auto at = node::endpoint_of(item, node::asks_for_tls(flags_));
-    if (!at) return expect("endpoints", "HOST:PORT[,...]");
-    plan_.endpoints.push_back({at->host, static_cast<std::uint16_t>(at->port), at->tls});
+    const auto at = endpoint_from_flags(flags_, item, "HOST:PORT[,...]");
+    if (!at) return reject(at.error().sentence);
+    plan_.endpoints.push_back(*at);
+    if (at->tls) plan_.tls = at->tls;
   }
 }
 
@@ -149,9 +143,8 @@ void BenchFlags::read_loads() {
 }
 
 void BenchFlags::read_load() {
-  const auto operation = bench_operation_named(flags_.text("op"));
-  if (!operation) expect("op", kBenchOperationWords);
-  plan_.operation = operation.value_or(BenchOperation::kPut);
+  if (!take_word(kBenchOperations, flags_.text("op"), plan_.operation))
+    expect("op", kBenchOperationWords);
   const std::string levels = flags_.text("consistency");
   plan_.serializable = levels == "s";
   if (const auto parsed = parse_consistency(levels)) {
@@ -187,7 +180,8 @@ void BenchFlags::read_load() {
   if (std::uint64_t{plan_.clients} * plan_.inflight > kOpenRequestsMax) {
     reject("--clients times --inflight must not exceed " + std::to_string(kOpenRequestsMax) + '.');
   }
-  if (flags_.has("scenario")) choice("scenario", {"none"}, "none; capstan compare injects faults");
+  if (flags_.has("scenario") && flags_.text("scenario") != "none")
+    expect("scenario", "none; capstan compare injects faults");
   if (flags_.has("get-percent") && std::ranges::count(operations(), BenchOperation::kMixed) == 0) {
     settings_.warnings.emplace_back("--get-percent has no effect without --op=mixed.");
   }
@@ -218,8 +212,8 @@ void BenchFlags::read_topology() {
   BenchTopology& topology = settings_.topology;
   topology.nodes = compare_ ? bounded("nodes", 1, kLabNodesMax)
                             : static_cast<std::uint32_t>(plan_.endpoints.size());
-  topology.durability = static_cast<Durability>(
-      choice("durability", {"sync", "interval", "none"}, "sync, interval or none"));
+  if (!take_word(kDurabilityWords, flags_.text("durability"), topology.durability))
+    expect("durability", "sync, interval or none");
   topology.links.rtt = flags_.micros("rtt");
   if (topology.links.rtt < 0 || topology.links.rtt > kRttMax)
     expect("rtt", "0 to " + flag_duration(kRttMax));
@@ -281,7 +275,8 @@ void BenchFlags::read_protocol() {
     if (requires_resp(operation)) needs_resp = "the operation " + std::string(to_text(operation));
   }
   if (flags_.has("protocol")) {
-    const bool resp = choice("protocol", {"grpc", "resp"}, "grpc or resp") == 1;
+    const bool resp = flags_.text("protocol") == "resp";
+    if (!resp && flags_.text("protocol") != "grpc") expect("protocol", "grpc or resp");
     (resp ? needs_resp : needs_grpc) = "--protocol=" + flags_.text("protocol");
   }
   // With both peers, read_systems() measures AP over both protocols.
@@ -300,21 +295,15 @@ void BenchFlags::read_protocol() {
 }
 
 void BenchFlags::read_credentials() {
-  if (std::ranges::any_of(plan_.endpoints, &BenchEndpoint::tls)) {
-    const auto grpc = node::client_tls(flags_, "h2"), gateway = node::client_tls(flags_);
-    if (!grpc || !gateway) return reject((grpc ? gateway : grpc).error().sentence);
-    plan_.tls = plan_.protocol == BenchProtocol::kResp ? *gateway : *grpc;
-    settings_.gateway_tls = *gateway;
+  if (plan_.tls && plan_.protocol != BenchProtocol::kResp) {
+    const auto grpc = node::client_tls(flags_, "h2");
+    if (!grpc) return reject(grpc.error().sentence);
+    plan_.tls = *grpc;
   }
   if (!flags_.has("user")) return forbid({"password"}, "requires --user.");
-  const std::string user = flags_.text("user");
-  const std::size_t colon = user.find(':');
-  plan_.user = user.substr(0, colon);
+  std::tie(plan_.user, plan_.password) = login_from_flags(flags_);
   if (plan_.user.empty())
     return reject("--user requires a name; the default user of Redis is \"default\".");
-  plan_.password = flags_.has("password")       ? flags_.text("password")
-                   : colon != std::string::npos ? user.substr(colon + 1)
-                                                : node::read_secret("Password for " + user + ": ");
 }
 
 std::vector<std::string> BenchFlags::read_serve_flags() {

@@ -12,7 +12,6 @@ namespace capstan::lab {
 
 struct BenchSettings {
   BenchPlan plan = {};  // --compare: `rate` is the load that all systems get
-  std::shared_ptr<net::TlsContext> gateway_tls = {};  // as the plan's, for HTTP/1.1
   bool leader = false;
   bool json = false;
   std::vector<std::string> warnings = {};

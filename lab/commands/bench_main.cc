@@ -129,12 +129,12 @@ std::string plain_text(const BenchPlan& plan, const BenchResult& result) {
 Result<BenchResult> measure_endpoints(BenchLoop& loop, BenchSettings& settings) {
   BenchPlan& plan = settings.plan;
   if (!plan.user.empty() && (plan.protocol != BenchProtocol::kResp || settings.leader)) {
-    if (const Status ok = fetch_tokens(loop, plan, settings.gateway_tls); !ok) {
+    if (const Status ok = fetch_tokens(loop, plan); !ok) {
       return std::unexpected(ok.error());
     }
   }
   if (settings.leader) {
-    const Result<BenchEndpoint> leader = find_leader(loop, plan.endpoints, settings.gateway_tls);
+    const Result<NodeAddress> leader = find_leader(loop, plan.endpoints);
     if (!leader) return std::unexpected(leader.error());
     plan.endpoints = {*leader};
   }

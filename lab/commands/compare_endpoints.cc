@@ -3,12 +3,12 @@
 #include <algorithm>
 #include <expected>
 #include <string>
+#include <tuple>
 #include <utility>
 #include <vector>
 
+#include "lab/run/user_input.h"
 #include "node/config/addresses.h"
-#include "node/config/terminal.h"
-#include "node/config/tls_flags.h"
 
 namespace capstan::lab {
 namespace {
@@ -46,26 +46,17 @@ node::Checked<DeployedOptions> deployed_options(const node::Parsed& flags) {
   if (given("lab-token") && !options.lab) return node::wrong("--lab-token requires --lab.");
   if (given("password") && !flags.has("user")) return node::wrong("--password requires --user.");
   const std::vector<std::string> items = node::split(flags.text("endpoints"), ',');
-  const std::unexpected invalid(flags.invalid("endpoints", "HOST:PORT of each of 2 to 7 members"));
-  if (items.size() < 2 || items.size() > kLabNodesMax) return invalid;
+  constexpr char kAccepted[] = "HOST:PORT of each of 2 to 7 members";
+  if (items.size() < 2 || items.size() > kLabNodesMax)
+    return std::unexpected(flags.invalid("endpoints", kAccepted));
   for (const std::string& item : items) {
-    const auto at = node::endpoint_of(item, node::asks_for_tls(flags));
-    if (!at) return invalid;
-    options.endpoints.push_back({at->host, static_cast<std::uint16_t>(at->port)});
-    if (!at->tls) continue;
-    const auto tls = node::client_tls(flags);
-    if (!tls) return std::unexpected(tls.error());
-    options.endpoints.back().tls = *tls;
+    const auto at = endpoint_from_flags(flags, item, kAccepted);
+    if (!at) return std::unexpected(at.error());
+    options.endpoints.push_back(*at);
   }
   if (!flags.has("user")) return options;
-  const std::string user = flags.text("user");
-  const std::size_t colon = user.find(':');
-  options.user = user.substr(0, colon);
+  std::tie(options.user, options.password) = login_from_flags(flags);
   if (options.user.empty()) return node::wrong("--user requires a name.");
-  options.password = flags.has("password") ? flags.text("password")
-                     : colon != std::string::npos
-                         ? user.substr(colon + 1)
-                         : node::read_secret("Password for " + user + ": ");
   return options;
 }
 

@@ -81,14 +81,6 @@ node::UsageError flag_conflict(const node::Parsed& flags, const std::string& mes
   return {flags.with_sources(message)};
 }
 
-// Sets `to` to the position of `text` among `words`. Returns false if it is none of them.
-template <class Enum>
-bool take_word(std::span<const std::string_view> words, const std::string& text, Enum& to) {
-  const auto known = std::ranges::find(words, text);
-  if (known != words.end()) to = static_cast<Enum>(known - words.begin());
-  return known != words.end();
-}
-
 // Checks each value by itself.
 FlagError read_plan_flags(const node::Parsed& flags, PlanOptions& plan) {
   const auto outside = [&](const char* name, std::int64_t low, std::int64_t high) {

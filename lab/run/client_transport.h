@@ -65,6 +65,7 @@ struct NodeAddress {
   std::shared_ptr<net::TlsContext> tls = {};
   std::shared_ptr<const std::string> login_token = {};  // its owner may renew it
 
+  std::string host_and_port() const { return host + ':' + std::to_string(port); }
   net::HttpCall call(std::string method, std::string path, std::string body, Micros timeout) const;
 };
 // Plain gets, puts and deletes use gRPC, which etcd also serves. All other requests use HTTP.

@@ -19,6 +19,13 @@ constexpr const char* kLabFlags[] = {"--lab", "--wal-segment-bytes=4MiB", "--fre
 
 std::string epoch_query(Epoch keyspace) { return "epoch=" + std::to_string(keyspace.value); }
 
+net::HttpCallback decoding(Cluster::ReplyCallback done) {
+  return [done = std::move(done)](Result<net::HttpResponse> response) {
+    if (!response) return done(std::unexpected(response.error()));
+    done(net::decode_api_reply(response->body));
+  };
+}
+
 // The sum of all samples of one metric family.
 std::int64_t sum_of_family(std::string_view text, const std::string& family) {
   std::int64_t sum = -1;
@@ -159,20 +166,13 @@ void Cluster::call(std::uint32_t node, std::string method, std::string path, std
 }
 
 void Cluster::get(std::uint32_t node, const std::string& path, ReplyCallback done) {
-  call(node, "GET", path, "", [done = std::move(done)](Result<net::HttpResponse> response) {
-    if (!response) return done(std::unexpected(response.error()));
-    done(net::decode_api_reply(response->body));
-  });
+  call(node, "GET", path, "", decoding(std::move(done)));
 }
 
 void Cluster::post(std::uint32_t node, RequestBody body, ReplyCallback done) {
   Request request;
   request.body = std::move(body);
-  call(node, "POST", "/api/v1/kv", net::encode_api_request(request),
-       [done = std::move(done)](Result<net::HttpResponse> response) {
-         if (!response) return done(std::unexpected(response.error()));
-         done(net::decode_api_reply(response->body));
-       });
+  call(node, "POST", "/api/v1/kv", net::encode_api_request(request), decoding(std::move(done)));
 }
 
 void Cluster::status_json_of(Epoch keyspace, std::uint32_t node, const TextCallback& done) {

@@ -128,8 +128,7 @@ class TemporaryKeyspace {
   }
   std::unexpected<Error> error_at(std::uint32_t node, const std::string& text,
                                   ErrorCode code = ErrorCode::kInvalid) const {
-    const NodeAddress& at = options_.endpoints[node];
-    return fail(code, at.host + ':' + std::to_string(at.port) + ": " + text);
+    return fail(code, options_.endpoints[node].host_and_port() + ": " + text);
   }
 
   ProcessRun& run_;

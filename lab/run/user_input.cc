@@ -1,13 +1,32 @@
 #include "lab/run/user_input.h"
 
 #include "core/util/ascii.h"
+#include "node/config/addresses.h"
 #include "node/config/option_values.h"
+#include "node/config/terminal.h"
+#include "node/config/tls_flags.h"
 #include "node/config/words.h"
 
 namespace capstan::lab {
 
 std::string unexpected_argument(const node::Parsed& parsed) {
   return "unexpected argument \"" + parsed.words.front() + "\"; this command accepts only flags.";
+}
+
+node::Checked<NodeAddress> endpoint_from_flags(const node::Parsed& flags, const std::string& item,
+                                               std::string_view accepted) {
+  const auto at = node::endpoint_of(item, node::asks_for_tls(flags));
+  if (!at) return std::unexpected(flags.invalid("endpoints", accepted));
+  const auto tls = at->tls ? node::client_tls(flags) : nullptr;
+  if (!tls) return std::unexpected(tls.error());
+  return NodeAddress{at->host, static_cast<std::uint16_t>(at->port), *tls};
+}
+
+std::pair<std::string, std::string> login_from_flags(const node::Parsed& flags) {
+  const std::string user = flags.text("user"), name = user.substr(0, user.find(':'));
+  if (name.empty() || flags.has("password")) return {name, flags.text("password")};
+  if (name != user) return {name, user.substr(name.size() + 1)};
+  return {name, node::read_secret("Password for " + name + ": ")};
 }
 
 std::vector<std::string> path_arguments(const node::Parsed& parsed) {
