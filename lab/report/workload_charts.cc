@@ -43,7 +43,8 @@ LineChart latency_and_anomalies_chart(const WorkloadReport& report) {
   LineChart chart{.title = "Latency against anomalies",
                   .caption =
                       "Anomalies are stale reads, lost writes and invariant violations. Bars show "
-                      "the range over seeds. Levels with equal results overlap.",
+                      "the range over seeds. Levels with equal results overlap. A ring marks a "
+                      "level that violated an invariant.",
                   .x = {.label = "Mean healthy latency", .unit = "ms", .logarithmic = true},
                   .y = {.label = "Anomalies per run"}};
   for (const WorkloadFigures& column : report.columns) {
@@ -54,6 +55,8 @@ LineChart latency_and_anomalies_chart(const WorkloadReport& report) {
     const double latency = spread_of(column.runs, &RunSummary::latency_ms).mean;
     LineSeries& series = chart.series.emplace_back(deployment_series(column.deployment));
     series.markers = true;
+    series.circled = spread_of(column.runs, &RunSummary::violations).max > 0;
+    if (series.circled) series.name += " (violation)";
     series.points = {{latency, anomalies.mean, anomalies.min, anomalies.max}};
   }
   return chart;
