@@ -2,6 +2,7 @@
 
 #include <simdjson.h>
 
+#include <algorithm>
 #include <span>
 #include <string_view>
 #include <utility>
@@ -79,6 +80,8 @@ void PictureLog::advance(const std::vector<Nodes*>& clusters) {
     }
     return;
   }
+  const auto has_replied = [](const auto& node) { return node.second.received.has_value(); };
+  if (!std::ranges::all_of(statuses_, has_replied)) return;
   if (!first_) first_ = now;
   std::string groups;
   for (const Nodes* cluster : clusters) append_item(groups, group_json(*cluster));

@@ -16,7 +16,8 @@ namespace capstan::lab {
 // Polls the nodes and records status snapshots in the format of /api/v1/events. It keeps only the
 // fields that are drawn, for a report of less than 400 KB.
 //
-// Invariants: each node has at most one poll outstanding, and a silent node delays no snapshot.
+// Invariants: each node has at most one poll outstanding. The snapshots begin once every node has
+// replied, and a silent node delays no later one.
 class PictureLog {
  public:
   // Call about every millisecond with the same clusters. The log must outlive them.

@@ -12,15 +12,14 @@
 namespace capstan::lab {
 namespace {
 
-// Counts the polls, and answers only those for the playback of n1.
+// Counts the polls, and answers only the first round of the playback.
 struct UnresponsiveCluster : VirtualCluster {
   using VirtualCluster::VirtualCluster;
   void status(std::uint32_t, std::function<void(Result<StatusResult>)>) override { ++statuses; }
   void let_lead(std::uint32_t, std::function<void(bool)>) override { ++leader_checks; }
-  void status_json(std::uint32_t node, const TextCallback& done) override {
-    if (node == 0)
-      return done(R"({"status":{"keys":7,"uptime":1,"peers":[{"name":"n1","id":1}]}})");
-    ++snapshots;
+  void status_json(std::uint32_t, const TextCallback& done) override {
+    if (++snapshots <= 3)
+      done(R"({"status":{"keys":7,"uptime":1,"peers":[{"name":"n1","id":1}]}})");
   }
   int statuses = 0, leader_checks = 0, snapshots = 0;
 };
@@ -49,12 +48,12 @@ TEST_CASE("observers: each keeps at most one poll outstanding") {
   set_trace_level(Level::kInfo);
   CHECK(cluster.statuses == 2);  // one from the observer, and one from the verifier
   CHECK(cluster.leader_checks == 1);
-  CHECK(cluster.snapshots == 2);
+  CHECK(cluster.snapshots == 6);
   const std::vector<std::string> snapshots = playback.pictures();
   REQUIRE(snapshots.size() == 5);
   const auto nodes = nlohmann::json::parse(snapshots.back())["groups"][0]["nodes"];
   CHECK(nodes[0]["reply"].dump() == R"({"status":{"keys":7,"peers":[{"name":"n1"}]}})");
-  CHECK(nodes[1]["reply"].is_null());
+  CHECK(nodes[1]["silent_ms"] == 1800);
 }
 
 }  // namespace
