@@ -46,10 +46,11 @@ void ChangeIndex::clear() {
 }
 
 void ChangeIndex::missing(Bucket bucket, const VersionVector& seen,
-                          std::vector<std::string>& out) const {
+                          std::vector<std::string>& out, const VersionVector* limit) const {
   evict_young(0);
   for (const auto& [actor, changes] : buckets_[bucket]) {
     for (auto at = changes.upper_bound(seen.of(actor)); at != changes.end(); ++at) {
+      if (limit != nullptr && at->first > limit->of(actor)) break;
       out.push_back(at->second.key);
     }
   }

@@ -28,7 +28,9 @@ class ChangeIndex {
   void clear();
 
   // Keys of `bucket` whose present dot `seen` does not cover, by actor and sequence.
-  void missing(Bucket bucket, const VersionVector& seen, std::vector<std::string>& out) const;
+  // Dots beyond `limit` are omitted.
+  void missing(Bucket bucket, const VersionVector& seen, std::vector<std::string>& out,
+               const VersionVector* limit = nullptr) const;
 
   // Keys whose present dot is of `actor` and not above `upto`.
   void of(const Actor& actor, Sequence upto, std::vector<std::string>& out) const;

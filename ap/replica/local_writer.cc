@@ -110,6 +110,19 @@ Dot LocalWriter::delete_counter(Bucket bucket, const std::string& key, const Cel
 }
 
 void LocalWriter::reset(const std::string& key, const Counter& part, bool expiry) {
+  merge_counter(key, part, true, expiry);
+}
+
+void LocalWriter::restore_slot(const std::string& key, const CounterSlot& slot) {
+  CAPSTAN_ASSERT(slot.actor != causal_.actor());
+  Counter part;
+  part.take(slot);
+  merge_counter(key, part, false, false);
+}
+
+// A marker in the local slot carries the change to the peers.
+void LocalWriter::merge_counter(const std::string& key, const Counter& part, bool resets,
+                                bool expiry) {
   const Bucket bucket = bucket_of(key);
   const Dot dot = begin_write(bucket);
   const std::optional<Cell> old = cells_.load(key);
@@ -128,7 +141,8 @@ void LocalWriter::reset(const std::string& key, const Counter& part, bool expiry
   } else if (own != nullptr) {
     cells_.books().superseded(own->dot());
   }
-  cell.counter.reset(dot, std::move(taken));
+  cell.counter.reset(dot, resets ? std::move(taken) : Counter());
+  if (!resets) cell.counter.merge(part);
   Update update;
   update.ends = expiry;
   update.counts = true;

@@ -50,6 +50,8 @@ class LocalWriter {
   Dot assign(const std::string& key, std::optional<std::string>&& value, bool expiry = false);
   // Deletes `part` of a counter, whether or not this replica has that part.
   void reset(const std::string& key, const Counter& part, bool expiry = false);
+  // Merges the slot of a retired actor into a counter (ap/replica/rebuild.h).
+  void restore_slot(const std::string& key, const CounterSlot& slot);
   // Writes the register of `cell` again. The key keeps its counter.
   Dot rewrite(const std::string& key, const Cell& cell, std::optional<Stamp> stamp);
   // Transfers a TTL, which applies to one version of a register (ap/replica/moment.h).
@@ -74,6 +76,7 @@ class LocalWriter {
   void finish_write(Bucket bucket, const std::string& key, Cell&& cell,
                     const std::optional<Cell>& old, const Update& update);
   Dot delete_counter(Bucket bucket, const std::string& key, const Cell& old, bool expiry);
+  void merge_counter(const std::string& key, const Counter& part, bool resets, bool expiry);
   void reset_counter(Cell& cell, const Dot& dot, Update& update);
   Dot trial_write(const std::string& key, std::optional<std::string> value, bool as_sibling);
   Dot trial_store(const std::string& key, const Cell& cell);

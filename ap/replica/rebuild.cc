@@ -78,16 +78,12 @@ void Rebuild::erase_restored() {
 
 void Rebuild::tick() {
   if (!has_salvage_ && has_rows_) erase_restored();
-  if (state_.filling || (!stability_.synced_with_all() && !mutants::back_early)) return;
-  if (!has_salvage_) {
-    return increments_.correct([this](const std::string& key, const Cell& cell) {
-      return has_expired(row_of(0, key), cell);  // no backend has the number 0
-    });
-  }
+  if (!has_salvage_ || state_.filling) return;
+  if (!stability_.synced_with_all() && !mutants::back_early) return;
   for (const auto& [id, peer] : peers_.all()) {
-    const Claim* claim = stability_.settled(id);
-    const bool precedes = claim != nullptr && claim->keeps_back && peer.actor < causal_.actor();
-    if (precedes && !mutants::concurrent_restores) return;
+    const Claim* settled = stability_.settled(id);  // null during a membership change
+    const bool salvages = (settled != nullptr ? *settled : peer.claim).keeps_back;
+    if (salvages && peer.actor < causal_.actor() && !mutants::concurrent_restores) return;
   }
   std::vector<std::pair<std::string, Cell>> rows;
   table_.scan(Space::kMeta, first_pending(), kKeptEnd, [&](ByteView name, ByteView value) {
@@ -112,7 +108,7 @@ void Rebuild::restore(const std::string& row, const Cell& salvaged) {
     return !seen.covers(dot) && !peers_.has_node(dot.actor.node);
   };
   // A peer can crash before it stores a write that has replaced an acknowledged one here. Rows
-  // without a client key stay with their origin: a receipt must not return without its increment.
+  // without a client key stay with their origin.
   const Dot& winner = salvaged.tag.dot;
   const bool origin_lacks_it = !seen.covers(winner) && stability_.is_retired(winner.actor) &&
                                !key_of_row(key).empty() && !mutants::peer_register_dropped;
@@ -152,7 +148,9 @@ void Rebuild::restore_register(const std::string& row, const Cell& salvaged) {
     // A delete also returns for an absent key, because another replica may yet restore the value.
     const Dot restored = writer_.rewrite(key, salvaged, salvaged.tag.stamp);
     if (!salvaged.deletes) restore_expiry(row, salvaged.tag.dot, restored);
-  } else if (!salvaged.deletes && !is_restored) {
+  } else if (is_restored) {
+    if (has_missing_expiry(row)) restore_expiry(row, salvaged.tag.dot, rival.tag.dot);
+  } else if (!salvaged.deletes) {
     cells_.books().lost(key, salvaged, rival);
   }
 }
@@ -198,12 +196,24 @@ bool Rebuild::replaces_expiry(const std::string& name, const Sibling& salvaged,
   });
 }
 
-// An expiry time names the dot of its register.
+// Whether this node has written an expiry time that no peer has.
+bool Rebuild::has_missing_expiry(const std::string& row) const {
+  const auto seen = causal_.context(bucket_of(expiry_name(key_of(row))));
+  const Cell times = salvaged_expiry(row).value_or(Cell());
+  return std::ranges::any_of(times.siblings.all(), [&](const Sibling& one) {
+    return !seen.covers(one.dot) && !peers_.has_node(one.dot.actor.node);
+  });
+}
+
+// An expiry time names the dot of its register. It is concurrent with one that a peer has restored.
 void Rebuild::restore_expiry(const std::string& row, const Dot& original, const Dot& restored) {
   const std::string key = key_of(row);
   const std::optional<Cell> times = is_element(key) ? std::nullopt : salvaged_expiry(row);
   std::optional<Moment> expiry = times ? latest_moment(*times, original) : std::nullopt;
   if (!expiry || expiry->state == Moment::State::kDeleted || mutants::salvage_without_ttl) return;
+  const std::optional<Moment> current =
+      latest_moment(cells_.load(expiry_name(key)).value_or(Cell()), restored);
+  if (current && current->content == restored && current->ms >= expiry->ms) return;
   expiry->content = restored;
   writer_.assign(expiry_name(key), encode_moment(*expiry));
 }
@@ -236,7 +246,6 @@ void Rebuild::repeat_reset(const std::string& key, const Counter& salvaged) {
 }
 
 void Rebuild::restore_slot(const std::string& key, const CounterSlot& slot) {
-  if (increments_.covers(slot)) return;
   const Cell now = cells_.load(key).value_or(Cell());
   const CounterSlot* known = now.counter.find(slot.actor);
   const bool same = known != nullptr && known->begun == slot.begun;
@@ -245,15 +254,16 @@ void Rebuild::restore_slot(const std::string& key, const CounterSlot& slot) {
     missing.seen = known->last;
     missing.taken = known->total;
   }
-  if (!missing.live()) return;
+  if (!missing.live() || (known != nullptr && known->begun > slot.begun)) return;
   const Amount rest = missing.value();
   // The peers may have reset and collected their part of the slot, so its amount is unknown.
   const bool collected =
       !same && causal_.context(bucket_of(key)).covers(Dot{slot.actor, slot.begun});
-  if (rest == 0) {
-    writer_.add(key, 0, slot.kind);
-  } else if (!collected && slot.actor.node == causal_.node()) {
-    increments_.restore(key, missing);
+  const bool is_exact = !collected && slot.actor.node == causal_.node();
+  if (is_exact && !mutants::restored_slot_renamed) {
+    writer_.restore_slot(key, slot);
+  } else if (is_exact || rest == 0) {
+    writer_.add(key, rest, slot.kind);
   } else {
     log_uncertain(key, slot.dot(), rest, slot.kind, now);
   }

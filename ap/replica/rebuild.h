@@ -8,8 +8,8 @@
 //              every collected tombstone. Otherwise the value goes to the conflict log. It keeps
 //              its TTL.
 //   counter    A salvaged reset is repeated first, for the increments that it had seen. The
-//              increments unknown to the peers are then added. No replica collects a reset until
-//              then (Stability::collect). An uncertain amount goes to the conflict log.
+//              salvaged slot is then merged. No replica collects a reset until then
+//              (Stability::collect). An uncertain amount goes to the conflict log.
 //   siblings   A value returns only if the key has none. In a row of users, roles or expiry
 //              times, it also returns if it wins over the current one.
 //
@@ -20,7 +20,12 @@
 // increments of a removed member go to the conflict log, because two replicas may have salvaged
 // them. Registers are the exception: the timestamp makes them idempotent, so any replica restores
 // them. The replicas restore in the order of their node IDs, so that a register does not conflict
-// with itself. ap/replica/restored_increments.h handles old copies of the data directory.
+// with itself.
+//
+// An old copy of a data directory can deliver the original increments at any time. A restored slot
+// therefore keeps its actor, and merges with the original. No version vector covers its dot until
+// the original arrives. A reset of the slot stays uncollected for as long, and removes the
+// original.
 #pragma once
 
 #include <cstdint>
@@ -29,7 +34,6 @@
 
 #include "ap/replica/local_writer.h"
 #include "ap/replica/refill.h"
-#include "ap/replica/restored_increments.h"
 #include "ap/replica/stability.h"
 
 namespace capstan::ap {
@@ -74,6 +78,7 @@ class Rebuild {
   bool replaces_expiry(const std::string& name, const Sibling& salvaged,
                        const Siblings& current) const;
   void restore_expiry(const std::string& row, const Dot& original, const Dot& restored);
+  bool has_missing_expiry(const std::string& row) const;
   void repeat_reset(const std::string& key, const Counter& salvaged);
   void restore_slot(const std::string& key, const CounterSlot& slot);
   void log_uncertain(const std::string& key, const Dot& dot, const Amount& by, CounterKind kind,
@@ -86,7 +91,6 @@ class Rebuild {
   CellStore& cells_;
   const Stability& stability_;
   LocalWriter& writer_;
-  RestoredIncrements increments_{causal_, stability_, cells_, writer_};
   RefillState state_;
   bool has_salvage_ = false;
   bool has_rows_ = false;  // salvaged ones, including those that are restored

@@ -164,7 +164,10 @@ std::optional<std::uint64_t> Replica::keys_lacked_by(MemberId peer) const {
   constexpr std::uint64_t kExactMax = 10'000;
   const VersionVector held = held_by(peer);
   if (!held.covers(trimmed())) return std::nullopt;
-  return cells_.index().count_missing(held, kExactMax);
+  const std::uint64_t missing = cells_.index().count_missing(held, kExactMax);
+  // No vector covers a restored slot (ap/replica/rebuild.h).
+  const std::uint64_t uncovered = cells_.index().count_missing(joined(held, vector()), kExactMax);
+  return missing - std::min(missing, uncovered);
 }
 
 int Replica::holders(const Dot& dot) const {

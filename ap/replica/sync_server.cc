@@ -274,7 +274,11 @@ SyncSlice SyncServer::next_slice(Session& session) {
 void SyncServer::gather(Session& session, Bucket bucket) {
   const BucketContext theirs{session.request.vector, find_ahead(session.request.ahead, bucket)};
   std::vector<std::string> keys;
-  cells_.index().missing(bucket, theirs.vector(), keys);
+  // No vector covers a restored slot (ap/replica/rebuild.h). A requester can lack one only if it
+  // lacks another dot of the cell, which may have left the index.
+  const VersionVector own = causal_.context(bucket).vector();
+  const bool is_behind = !theirs.covers(stability_.trimmed()) && !mutants::restored_reset_unsent;
+  cells_.index().missing(bucket, theirs.vector(), keys, is_behind ? nullptr : &own);
   session.snapshot->append_copied(bucket, keys);
   if (session.whole[bucket]) {
     const bool compared = session.comparison == Comparison::kDone;

@@ -34,9 +34,8 @@ CAPSTAN_AP_MUTANT(voter_released);   // a member is removed before the keyspace 
 CAPSTAN_AP_MUTANT(salvage_without_ttl);  // salvaged writes lose their TTLs
 CAPSTAN_AP_MUTANT(salvage_pushed);       // a restored write is sent before it is durable
 CAPSTAN_AP_MUTANT(peer_register_dropped);  // a rebuild drops a write that its origin has lost
-CAPSTAN_AP_MUTANT(receipt_ignored);      // an old copy restores a salvaged increment again
-CAPSTAN_AP_MUTANT(duplicate_increment_kept);  // the original counts beside the restored increment
-CAPSTAN_AP_MUTANT(correction_outlives_reset);  // a receipt is not checked after its correction
+CAPSTAN_AP_MUTANT(restored_slot_renamed);  // a restored increment does not merge with its original
+CAPSTAN_AP_MUTANT(restored_reset_unsent);  // a full sync omits the reset of a restored increment
 CAPSTAN_AP_MUTANT(concurrent_restores);        // two replicas restore the same register
 CAPSTAN_AP_MUTANT(salvage_by_timestamp);  // an uncorrected timestamp in the WAL hides later writes
 CAPSTAN_AP_MUTANT(script_effect_dropped);  // the real run omits the last write of a script

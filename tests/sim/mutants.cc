@@ -42,7 +42,7 @@ const Switch kSwitches[] = {
     CAPSTAN_SWITCH(ap::mutants, salvage_by_timestamp),
     CAPSTAN_SWITCH(ap::mutants, salvage_pushed),
     CAPSTAN_SWITCH(ap::mutants, peer_register_dropped),
-    CAPSTAN_SWITCH(ap::mutants, receipt_ignored),
+    CAPSTAN_SWITCH(ap::mutants, restored_slot_renamed),
     CAPSTAN_SWITCH(ap::mutants, split_batch_pushed),
     CAPSTAN_SWITCH(ap::mutants, split_batch_torn),
     CAPSTAN_SWITCH(ap::mutants, sync_reads_live),

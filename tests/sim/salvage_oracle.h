@@ -1,16 +1,15 @@
 // No peer may receive a restored write before it is durable (ap/replica/rebuild.h).
 //
-// A node learns of durability in its next turn at the earliest. The receipts
-// (ap/replica/restored_increments.h) distinguish restored writes from those of clients.
+// A node learns of durability in its next turn at the earliest. A counter slot that no vector covers
+// distinguishes a restored write from those of clients.
 #pragma once
 
+#include <algorithm>
 #include <map>
-#include <set>
 #include <string>
 
 #include "ap/engine/engine.h"
 #include "ap/replica/cell.h"
-#include "datatypes/element.h"
 #include "tests/sim/world.h"
 
 namespace capstan::sim {
@@ -24,8 +23,9 @@ class SalvageOracle {
     std::erase_if(unsent_, [&](const auto& at) {
       return at.first == node || world_.now() > at.second.time + 5 * kMillisecond;
     });
-    if (engine.keeps_back()) salvaging_.insert(node);
-    const bool has_restored = !engine.keeps_back() && salvaging_.erase(node) > 0;
+    if (engine.keeps_back()) salvaging_[node] = engine.vector();
+    const bool has_restored = !engine.keeps_back() && salvaging_.contains(node);
+    const VersionVector before = has_restored ? salvaging_.extract(node).mapped() : VersionVector();
     if (engine.busy() || (unsent_.empty() && !has_restored)) return;
     const ap::Engine::Fingerprint state = engine.fingerprint();
     for (const auto& [origin, write] : unsent_) {
@@ -34,11 +34,17 @@ class SalvageOracle {
       }
     }
     if (!has_restored) return;
-    const std::string prefix = collection_name({}, DataType::kRegister) + 'i';
-    engine.rows().scan(Space::kCell, prefix, end_of_prefix(prefix), [&](ByteView, ByteView cell) {
-      const Dot dot = ap::decode_cell(cell).tag.dot;
-      if (dot.actor == state.actor) unsent_[node] = {dot, world_.now()};
-      return dot.actor != state.actor;
+    const auto is_restored = [&](const CounterSlot& slot) {
+      return slot.live() && !state.vector.covers(slot.dot());
+    };
+    engine.rows().scan(Space::kCell, {}, {}, [&](ByteView, ByteView cell) {
+      const Counter counter = ap::decode_cell(cell).counter;
+      const CounterSlot* marker = counter.find(state.actor);
+      if (marker != nullptr && !marker->live() && !before.covers(marker->dot()) &&
+          std::ranges::any_of(counter.slots(), is_restored)) {
+        unsent_[node] = {marker->dot(), world_.now()};
+      }
+      return true;
     });
   }
 
@@ -49,7 +55,7 @@ class SalvageOracle {
   };
 
   World& world_;
-  std::set<int> salvaging_;
+  std::map<int, VersionVector> salvaging_;
   std::map<int, Write> unsent_;  // by origin
 };
 

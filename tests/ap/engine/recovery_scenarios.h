@@ -140,6 +140,7 @@ inline std::string crash_follows_restore() {
   world.cut({{0}, {1, 2}});
   world.run(kSecondTicks);
   REQUIRE(redis(world, 0, "incrby count 3; sadd set m") == "3; 1");
+  redis(world, 0, "mv.set siblings v");
   world.run(2 * kSecondTicks);
   world.crash(0);
   world.damage(0);
@@ -155,11 +156,26 @@ inline std::string crash_follows_restore() {
   world.on_send = nullptr;
   world.crash(0);
   const bool removed = redis(world, 2, "srem set m") == "1";
+  const bool deleted = redis(world, 2, "del siblings") == "1";
   world.start(0);
   world.run(5 * kSecondTicks);
   if (redis(world, 2, "scard set") != (removed ? "0" : "1")) return "the element is wrong";
+  if (redis(world, 2, "exists siblings") != (deleted ? "0" : "1")) return "the sibling is wrong";
   const std::string count = redis(world, 2, "get count");
   return count == "3" ? "" : "the counter is " + count;
+}
+
+// Reads from nodes 1 and 2 in every tick while node 0 catches up, and then from node 0.
+inline std::string wrong_read(EngineWorld& world, const std::string& reads,
+                              const std::string& expected) {
+  for (int tick = 0; tick < 5 * kSecondTicks; ++tick) {
+    world.run(1);
+    for (const std::size_t node : {1U, 2U}) {
+      if (std::string got = redis(world, node, reads); got != expected) return got;
+    }
+  }
+  const std::string got = redis(world, 0, reads);
+  return got == expected ? "" : "the old copy reads " + got;
 }
 
 // A replica restores its salvaged increments, and then goes back to the listed copies in turn.
@@ -183,12 +199,9 @@ inline std::string old_copies_follow_restore(const std::vector<std::size_t>& ord
   world.heal();
   for (std::size_t step = 0;; ++step) {
     world.start(0);
-    world.run(5 * kSecondTicks);
-    for (std::size_t node = 0; node < 3; ++node) {
-      const std::string sums = redis(world, node, "get own; get shared; hget h f");
-      if (sums != "6; 106; 0.5") return "step " + std::to_string(step) + ": " + sums;
-      if (world.status(node).keys != 3) return "a receipt counts as a key";
-    }
+    if (step == 0) world.run(5 * kSecondTicks);
+    const std::string wrong = wrong_read(world, "get own; get shared; hget h f", "6; 106; 0.5");
+    if (!wrong.empty()) return "step " + std::to_string(step) + ": " + wrong;
     if (step == order.size()) return "";
     world.crash(0);
     world.restore(0, copies[order[step]]);
@@ -196,6 +209,45 @@ inline std::string old_copies_follow_restore(const std::vector<std::size_t>& ord
 }
 inline std::string copy_of_rebuild_returns() { return old_copies_follow_restore({2, 2}); }
 inline std::string copy_with_original_returns() { return old_copies_follow_restore({1, 1, 2}); }
+inline std::string copy_with_part_returns() { return old_copies_follow_restore({0, 2, 1, 0}); }
+
+// Restored writes are deleted or expire. Both peers then restart and get empty disks in turn,
+// before an old copy delivers the originals.
+inline std::string old_copy_follows_delete() {
+  EngineWorld world(3);
+  world.run(kSecondTicks);
+  world.cut({{0}, {1, 2}});
+  world.run(kSecondTicks);
+  redis(world, 0, "incr gone; incr again; incr text; sadd set m; hincrby h f 1; incr zero");
+  world.run(2 * kSecondTicks);
+  const EngineWorld::Backup copy = world.back_up(0);
+  redis(world, 0, "decr zero");
+  world.run(2 * kSecondTicks);
+  world.crash(0);
+  world.damage(0);
+  world.heal();
+  world.start(0);
+  world.run(5 * kSecondTicks);
+  REQUIRE(redis(world, 1, "del gone again; incrby again 10; srem set m; pexpire h 100") ==
+          "2; 10; 1; 1");
+  redis(world, 1, "set text 20");
+  for (const bool wipes : {false, true}) {
+    for (const std::size_t node : {1U, 2U}) {
+      world.run(5 * kSecondTicks);
+      world.crash(node);
+      if (wipes) world.wipe(node);
+      world.start(node);
+    }
+  }
+  world.run(5 * kSecondTicks);
+  world.crash(0);
+  world.restore(0, copy);
+  world.start(0);
+  std::string wrong =
+      wrong_read(world, "exists gone set h; get again; get text; get zero", "0; 10; 20; 0");
+  if (wrong.empty() && world.status(1).tombstones > 0) return "the tombstones remain";
+  return wrong;
+}
 
 // An old copy delivers an increment that has been restored. `ticks` after it starts, `deleter` is
 // isolated and deletes the counter. It has seen the original, the restored increment or both.
@@ -230,7 +282,7 @@ inline std::string delete_follows_old_copy(std::size_t deleter, int ticks) {
   }
   return "";
 }
-inline std::string delete_meets_correction(std::size_t deleter) {
+inline std::string delete_meets_original(std::size_t deleter) {
   std::string problems;
   for (int ticks = 0; ticks < 20; ++ticks) problems += delete_follows_old_copy(deleter, ticks);
   return problems;
@@ -256,6 +308,28 @@ inline std::string replicas_restore_one_register() {
   if (values != "0; 1; 1; 1") return "restored: " + values;
   const Reply log = world.get(0, ConflictsRequest{});
   return std::get<ConflictsResult>(log.body).conflicts.empty() ? "" : "it conflicts with itself";
+}
+
+// Node 0 restores two registers. Only node 1 has salvaged their later expiry times.
+inline std::string expiry_follows_restored_register() {
+  EngineWorld world(3);
+  world.run(kSecondTicks);
+  world.cut({{0, 1}, {2}});
+  world.run(kSecondTicks);
+  redis(world, 0, "set kept v ex 1000; set expiring v");
+  world.run(2 * kSecondTicks);
+  world.crash(0);
+  REQUIRE(redis(world, 1, "persist kept; expire expiring 1000") == "1; 1");
+  world.run(2 * kSecondTicks);
+  world.crash(1);
+  world.heal();
+  for (const std::size_t node : {0U, 1U}) {
+    world.damage(node);
+    world.start(node);
+  }
+  world.run(5 * kSecondTicks);
+  const std::string replies = redis(world, 2, "pttl kept; persist expiring");
+  return replies == "-1; 1" ? "" : replies;
 }
 
 // A member leaves while the other one has not opened the Raft log of the keyspaces.

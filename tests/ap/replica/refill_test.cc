@@ -407,15 +407,18 @@ TEST_CASE("ap refill: a crash directly after a restore does not repeat the incre
 TEST_CASE("refill: an old copy of the directory does not count a restored increment again") {
   CHECK(copy_of_rebuild_returns() == "");
   CHECK(copy_with_original_returns() == "");
+  CHECK(copy_with_part_returns() == "");
 }
 
-TEST_CASE("refill: a delete removes a restored increment, its original and their correction") {
-  CHECK(delete_meets_correction(0) == "");
-  CHECK(delete_meets_correction(1) == "");
+TEST_CASE("refill: a delete removes a restored increment and its original") {
+  CHECK(old_copy_follows_delete() == "");
+  CHECK(delete_meets_original(0) == "");
+  CHECK(delete_meets_original(1) == "");
 }
 
 TEST_CASE("refill: one of two replicas restores a register that both have salvaged") {
   CHECK(replicas_restore_one_register() == "");
+  CHECK(expiry_follows_restored_register() == "");
 }
 
 TEST_CASE("ap refill: salvaged writes keep their TTLs") {
