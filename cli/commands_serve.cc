@@ -24,6 +24,7 @@
 #include "node/server/join.h"
 #include "node/server/node.h"
 #include "node/server/service_notify.h"
+#include "node/server/store_repair.h"
 
 namespace capstan::node {
 namespace {
@@ -118,17 +119,18 @@ int serve_command(const Invocation& call) {
   Result<std::unique_ptr<Node>> node = Node::start(loop, std::move(*config));
   if (!node) return call.fail(node.error().context, exit_of(node.error()));
 
+  int code = kExitDone;
   bool stopping = false;
   const auto on_stop = [&] {
     if (std::exchange(stopping, true)) return;
-    notify_stopping();
+    if (code != Node::kRestart) notify_stopping();
     (*node)->stop([&] { loop.stop(); });
   };
   const auto on_signal = [&, signalled = std::make_shared<bool>(false)] {
     if (std::exchange(*signalled, true)) _exit(kExitInterrupted);  // asked twice: at once
+    if (code == Node::kRestart) code = kExitDone;
     on_stop();
   };
-  int code = kExitDone;
   (*node)->on_exit([&](int exit_code, const std::string& reason) {
     code = exit_code;
     std::fprintf(stderr, "capstan serve: %s\n", reason.c_str());
@@ -151,7 +153,9 @@ int serve_command(const Invocation& call) {
   loop.on_signal(SIGINT, nullptr);
   loop.on_signal(SIGHUP, nullptr);
   node->reset();
-  return code;
+  if (code != Node::kRestart) return code;
+  restart_server();
+  return call.fail("cannot restart; start the node again with the same flags", kExitNo);
 }
 
 }  // namespace

@@ -40,5 +40,7 @@ inline constexpr std::string_view kRefusalOfRemoved = " was removed from the clu
 inline constexpr std::string_view kRefusalOfOtherCluster = " is not in the same cluster as ";
 inline constexpr std::string_view kRefusalOfWrongAddress = ": check --join";
 inline constexpr std::string_view kRefusalOfDuplicate = "two running nodes are named ";
+// From release 0.3.0. The epoch of the default keyspace follows, or 0 if that is in CP mode.
+inline constexpr std::string_view kRefusalOfFoundingMode = "; the default AP epoch is ";
 
 }  // namespace capstan

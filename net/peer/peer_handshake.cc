@@ -46,7 +46,8 @@ Hello PeerTransport::State::hello_to(MemberId to, bool knock) const {
               .versions = options.versions,
               .wall = Loop::clock().wall,
               .lifecycle = events.greeting(),
-              .default_has_switched = events.default_has_switched()};
+              .default_has_switched = events.default_has_switched(),
+              .default_ap_epoch = events.default_ap_epoch()};
   for (const PeerAddress& member : options.members) {
     if (member.id == options.self) {
       hello.address = hello_address(member, member.host);

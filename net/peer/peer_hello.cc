@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "core/api/peer_greeting.h"
+#include "core/api/peer_greeting.h"
 #include "core/util/coding.h"
 #include "core/util/limits.h"
 
@@ -137,8 +138,8 @@ std::optional<std::string> mismatch(const Hello& ours, const Hello& theirs) {
   }
   if (theirs.mode != ours.mode && ours.default_has_switched && !theirs.asks) {
     return them + " created its data directory without reaching the cluster of " + us +
-           ", which was founded with --mode=" + std::string(to_text(ours.mode)) + ": start " +
-           them + " on a new data directory while a member is running";
+           ", which was founded with --mode=" + std::string(to_text(ours.mode)) +
+           std::string(kRefusalOfFoundingMode) + std::to_string(ours.default_ap_epoch.value);
   }
   if (theirs.mode != ours.mode && !ours.default_has_switched) {
     // The flag of a member can differ from its cluster's first mode after a default switch.

@@ -63,6 +63,7 @@ struct Hello {
   std::string urls = {};  // all peer URLs of the sender, with their schemes; empty from 0.1.0
   std::string lifecycle = {};  // PeerGreeting::lifecycle; empty before 0.3.0
   bool default_has_switched = false;  // not sent; an asking node may then have either mode
+  Epoch default_ap_epoch = {};        // not sent
 };
 
 // Where the sender accepts peers; nullopt if the hello has no valid address.

@@ -466,6 +466,12 @@ std::optional<std::string> Lifecycle::rejection() const {
               : "");
 }
 
+std::optional<std::string> Lifecycle::wrong_mode() const {
+  const bool is_new = record_.new_disk && !record_.was_damaged && !record_.founding && !formed_;
+  if (stopping_ || (!is_new && !mutants::member_changes_mode)) return std::nullopt;
+  return rejections_.containing(kRefusalOfFoundingMode);
+}
+
 bool Lifecycle::is_filling() const {
   return std::ranges::any_of(replicas_, [](const auto& each) { return bool(each.second.fill); });
 }

@@ -127,6 +127,8 @@ class Lifecycle {
   LifecycleState state() const { return state_; }  // as of the last step
   // The process must shut down. refusal() has the reason.
   bool must_exit() const;
+  // The refusal that makes a new disk restart in the other mode (node/server/founding_mode.h).
+  std::optional<std::string> wrong_mode() const;
   std::optional<std::string> data_loss() const;
 
   struct Assessment {

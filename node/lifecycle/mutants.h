@@ -19,6 +19,7 @@ CAPSTAN_NODE_MUTANT(fill_forgotten);             // a restart ends the fill
 CAPSTAN_NODE_MUTANT(old_copy_serves);            // a replica that lacks stable writes keeps serving
 CAPSTAN_NODE_MUTANT(duplicate_admitted);         // a second process replaces the link of the first
 CAPSTAN_NODE_MUTANT(second_cluster);            // a member that founded again keeps its own cluster
+CAPSTAN_NODE_MUTANT(member_changes_mode);       // a refusal makes a member give up its directory
 CAPSTAN_NODE_MUTANT(removed_stays);             // a removed member does not exit
 CAPSTAN_NODE_MUTANT(loss_unnoticed);            // no alarm for writes that went with a disk
 CAPSTAN_NODE_MUTANT(link_proves_disk);          // nor if the link precedes the first heartbeat

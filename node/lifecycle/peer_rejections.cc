@@ -44,6 +44,13 @@ std::optional<std::string> PeerRejections::duplicate() const {
   return std::nullopt;
 }
 
+std::optional<std::string> PeerRejections::containing(std::string_view text) const {
+  for (const auto& [peer, entry] : refusals_) {
+    if (entry.reason.contains(text)) return entry.reason;
+  }
+  return std::nullopt;
+}
+
 bool PeerRejections::in_other_cluster(MemberId peer) const {
   const auto found = refusals_.find(peer);
   return found != refusals_.end() && found->second.reason.contains(kRefusalOfOtherCluster);

@@ -31,6 +31,7 @@ class PeerRejections {
   bool removed() const;
   // A member's report that another process runs as this member.
   std::optional<std::string> duplicate() const;
+  std::optional<std::string> containing(std::string_view text) const;
   // Whether this peer has refused because its cluster ID differs.
   bool in_other_cluster(MemberId peer) const;
   // The reason, for a node without links. `members` includes this node.

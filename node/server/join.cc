@@ -311,6 +311,9 @@ AuthenticateRequest join_login(const Parsed& flags) {
 
 std::expected<void, std::string> join_cluster(net::Loop& loop, ServeConfig& config,
                                               const AuthenticateRequest& login) {
+  const Result<std::optional<Mode>> converted = continue_mode_conversion(config.data_dir);
+  if (!converted) return std::unexpected(converted.error().context);
+  config.mode = converted->value_or(config.mode);
   const Result<bool> known = has_identity(config.data_dir);
   if (const auto stored = stored_mode(config.data_dir);
       stored && stored->founded_in != config.mode) {

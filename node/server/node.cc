@@ -158,6 +158,13 @@ void Node::Parts::maintain_stores() {
     std::exchange(on_exit, nullptr)(removed ? kExitDone : kExitUsage,
                                     lifecycle.refusal().value_or(Refusal()).detail);
   }
+  if (const auto refusal = on_exit ? machine->lifecycle().wrong_mode() : std::nullopt) {
+    const Status begun = begin_mode_conversion(config.data_dir, stores.identity().node, *refusal);
+    std::exchange(on_exit, nullptr)(
+        begun ? kRestart : kExitNo,
+        *refusal + (begun ? ". Restarting to join that cluster."
+                          : ". Cannot convert the directory: " + begun.error().context));
+  }
   store_cluster_version(machine->versions().active);
 }
 

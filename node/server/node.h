@@ -32,6 +32,7 @@ class Node {
   void follow(const ServeConfig& config);
 
   // Called once if the node must not continue. The handler must call stop().
+  static constexpr int kRestart = -1;  // as the exit code: the process must execute itself again
   using ExitHandler = std::function<void(int exit_code, const std::string& reason)>;
   void on_exit(ExitHandler handler);
 

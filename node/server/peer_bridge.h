@@ -50,6 +50,10 @@ class PeerBridge final : public PeerSender, public net::PeerEvents {
  private:
   std::string greeting() override { return machine_->greeting(); }
   bool default_has_switched() override { return machine_->rules().default_has_switched(); }
+  Epoch default_ap_epoch() override {
+    const KeyspaceRule& own = machine_->rules().own();
+    return own.mode == Mode::kAp ? own.epoch : Epoch();
+  }
   PeerVerdict on_greeting(const PeerGreeting& peer, const LiveLink* link) override {
     return machine_->admit(peer, link, loop_.now());
   }

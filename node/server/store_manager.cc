@@ -17,6 +17,7 @@
 #include "core/util/trace.h"
 #include "node/config/exit_codes.h"
 #include "node/server/entropy.h"
+#include "node/server/founding_mode.h"
 #include "node/server/loop_disk.h"
 #include "node/server/recovered.h"
 #include "node/server/store_repair.h"
@@ -237,8 +238,12 @@ void StoreManager::allow_formats(OpenStore& store) const {
 }
 
 void StoreManager::open(GroupId id, std::optional<Durability> durability, Opened opened) {
-  run_job([this, id, durability, options = directory_options(id),
+  run_job([this, id, durability, root = config_.data_dir, options = directory_options(id),
            opened = std::make_shared<Opened>(std::move(opened))](const std::stop_token& stop) {
+    if (const Status moved = adopt_converted_store(root, creation_epoch(id), options.path);
+        !moved) {
+      trace(Level::kWarn, "store_orphaned", moved.error().context);
+    }
     Result<DataDir> data = open_and_recover(options);
     while (!data) {
       trace(Level::kError, "keyspace_closed",

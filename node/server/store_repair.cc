@@ -114,6 +114,10 @@ void enable_store_repair() {
   }
 }
 
+void restart_server() {
+  if (!restart_arguments.empty()) restart_from_main_thread();
+}
+
 std::optional<bool> is_replicated(const std::string& directory) {
   if (has_file(directory, kReplicatedMarker)) return true;
   if (has_file(directory, kStandaloneMarker)) return false;

@@ -18,6 +18,8 @@ namespace capstan::node {
 
 // Records the command line and handles crashes inside LMDB. Later calls have no effect.
 void enable_store_repair();
+// Executes the recorded command line again. It returns only if that fails.
+void restart_server();
 
 // Returns nullopt if the directory has neither marker.
 std::optional<bool> is_replicated(const std::string& directory);

@@ -150,24 +150,75 @@ def an_excluded_member_leaves_orphans(cluster, founded):
     verify(cluster, "cp")
 
 
-@cluster_case(on="cp")
-def a_rejected_empty_node_names_the_way_to_its_writes(cluster):
-    switch(cluster, "ap")
+def start_empty_and_alone(cluster, node, mode):
     cluster.stop()
-    cluster.mode = "ap"
-    *members, empty = cluster.nodes
-    empty.wipe()
-    empty.start()
-    wait_until(lambda: empty.redis("SET", "late", "v"), "a write without peers")
-    for node in members:
-        node.start()
-    wait_until(lambda: "founded with" in str(empty.status()["lifecycle"]["unready"]))
-    advice, = empty.status()["lifecycle"]["unready"]
-    assert "Keep" in advice and "restore-backup --from-data-dir" in advice, advice
-    empty.stop()
+    cluster.mode = mode
+    node.wipe()
+    node.start()
+    if mode == "ap":
+        wait_until(lambda: node.redis("SET", "late", "v", "EX", 3600), "a write without peers")
+
+
+@cluster_case([0, 2], on="cp")
+def an_empty_isolated_node_merges_its_writes(cluster, number):
+    cluster.nodes[0].cli("keyspace", "create", "c/", "--mode=cp")
+    populate(cluster)
+    switch(cluster, "ap")
+    empty, other = cluster.nodes[number], cluster.nodes[1]
+    other.redis("INCRBY", "count", 10)
+    start_empty_and_alone(cluster, empty, "ap")
+    empty.pipeline([("INCRBY", "count", 5), ("SET", "c/k", "misrouted")])
+    cluster.start()
+    wait_until(lambda: "misrouted write" in other.cli("conflicts").stdout, "the conflict")
+    for step in (cluster.wait_ready, cluster.crash_and_restart):
+        step()
+        verify(cluster, "ap")
+        for node in cluster.nodes:
+            eventually_equal(lambda: node.redis("MGET", "late", "count"), ["v", "15"])
+            assert node.redis("TTL", "late") > 3000
+    assert "orphaned" not in json.dumps(empty.status())
+
+
+@cluster_case(on="cp")
+def an_interrupted_conversion_continues(cluster):
+    switch(cluster, "ap")
+    n1, n2, empty = cluster.nodes
+    start_empty_and_alone(cluster, empty, "ap")
+    # The directory makes the move of the identity fail, after the other files have moved.
+    disk = int.from_bytes((empty.data / "identity").read_bytes()[21:29], "little")
+    obstacle = empty.data / "orphaned" / f"disk-{disk}-keyspace-2" / "identity"
+    obstacle.mkdir(parents=True)
+    n1.start()
+    n2.start()
+    assert_equal(empty.process.wait(DEADLINE), 1)
+    assert (obstacle.parent / "wal").exists()
+    obstacle.rmdir()
+    cluster.start()
+    eventually_equal(lambda: n1.redis("GET", "late"), "v")
+
+
+@cluster_case(on="ap")
+def an_empty_isolated_cp_node_joins(cluster):
+    populate(cluster)
+    switch(cluster, "cp")
+    start_empty_and_alone(cluster, cluster.nodes[2], "cp")
+    cluster.start()
+    verify(cluster, "cp")
+    assert "orphaned" not in json.dumps(cluster.nodes[2].status())
+
+
+@cluster_case(on="cp")
+def isolated_writes_for_a_cp_default_keyspace_are_reported(cluster):
+    switch(cluster, "ap")
+    switch(cluster, "cp")
+    empty = cluster.nodes[2]
+    start_empty_and_alone(cluster, empty, "ap")
+    cluster.start()
+    store, = (empty.data / "orphaned").iterdir()
+    assert f"{store} may hold AP writes" in json.dumps(empty.status())
     with Cluster("ap", size=1, start=False) as recovered:
         node, = recovered.nodes
-        recovered.run("restore-backup", f"--from-data-dir={empty.data}", *node.serve_flags())
+        recovered.run("restore-backup", f"--from-data-dir={store}", *node.serve_flags())
         recovered.start()
         assert_equal(node.redis("GET", "late"), "v")
 

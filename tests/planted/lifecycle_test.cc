@@ -109,6 +109,18 @@ TEST_CASE("lifecycle mutants: a removed member starts no rebuild") {
   });
 }
 
+TEST_CASE("lifecycle mutants: only a new disk restarts in the founding mode of its peer") {
+  check_caught(mutants::member_changes_mode, [](LifecycleCluster& cluster) {
+    const auto restarts = [&](LifecycleNode& node) {
+      node.lifecycle.refused({2}, true, std::string(kRefusalOfFoundingMode) + "2", cluster.now);
+      cluster.run(kTick);
+      return node.lifecycle.wrong_mode().has_value();
+    };
+    return restarts(cluster.add_empty(1)) && !restarts(cluster.add_filled(1)) &&
+           !restarts(cluster.add(1, kAfterDamage));
+  });
+}
+
 TEST_CASE("lifecycle mutants: a member that founded again stops") {
   check_caught(mutants::second_cluster, [](LifecycleCluster& cluster) {
     cluster.mode = Mode::kCp;
