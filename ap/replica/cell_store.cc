@@ -25,7 +25,6 @@ void CellStore::restore(const SavedState& state) {
   CAPSTAN_ASSERT(keys_ == 0 && index_.size() == 0);
   raise_revision(state.revision);
   keys_ = state.keys;
-  tombstones_ = state.tombstones;
   for (std::size_t i = 0; i < kBuckets; ++i) {
     bucket_digests_[i] = Digest(state.digests[i]);
     digest_.add(state.digests[i]);
@@ -34,10 +33,11 @@ void CellStore::restore(const SavedState& state) {
   snapshots_.load();
   expiries_.load();
   // The index is rebuilt from the cells. The scan is needed only if some dot may be unstable.
-  if (tombstones_ == 0 && state.ahead.empty() && state.trimmed.covers(state.vector)) return;
+  if (state.tombstones == 0 && state.ahead.empty() && state.trimmed.covers(state.vector)) return;
   table_.scan(Space::kCell, {}, {}, [&](ByteView key, ByteView bytes) {
     const Cell cell = decode_cell(bytes);
     const bool gone = cell.has_gone();
+    tombstones_ += cell.live() ? 0 : 1;
     cell.each_dot([&](const Dot& dot) {
       if (is_beginning(dot) || (!gone && state.trimmed.covers(dot))) return;
       index_.add(bucket_of(key), dot, key, gone);
@@ -49,7 +49,9 @@ void CellStore::restore(const SavedState& state) {
 void CellStore::save(SavedState& state) const {
   state.revision = revision_;
   state.keys = keys_;
-  state.tombstones = tombstones_;
+  // A live cell can hold the tombstone of a restored slot (ap/replica/rebuild.h).
+  const bool has_uncovered = index_.count_missing(state.vector, 0) > 0;
+  state.tombstones = std::max<std::uint64_t>(tombstones_, has_uncovered ? 1 : 0);
   std::ranges::transform(bucket_digests_, state.digests.begin(), &Digest::sum);
 }
 

@@ -86,6 +86,7 @@ TEST_CASE("mutants: every broken rule of the replica is caught") {
       {&mutants::restored_slot_renamed, copy_with_original_returns},
       {&mutants::restored_slot_renamed, [] { return delete_meets_original(1); }},
       {&mutants::restored_reset_unsent, old_copy_follows_delete},
+      {&mutants::restored_reset_unsent, restart_precedes_old_copies},
       {&mutants::salvage_without_ttl, expiry_follows_restored_register},
       {&mutants::concurrent_restores, replicas_restore_one_register},
       {&mutants::voter_released, member_leaves_before_log_opens},

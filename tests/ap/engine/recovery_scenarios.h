@@ -249,6 +249,43 @@ inline std::string old_copy_follows_delete() {
   return wrong;
 }
 
+// A live counter holds the reset of a restored increment. After a restart of its peers, node 1
+// returns to a copy that has the same value without that reset. The original then arrives.
+inline std::string restart_precedes_old_copies() {
+  EngineWorld world(3);
+  world.run(kSecondTicks);
+  world.cut({{0}, {1}, {2}});
+  redis(world, 0, "incrby n 1");
+  redis(world, 1, "incrby n 10");
+  world.run(2 * kSecondTicks);
+  const std::vector<EngineWorld::Backup> copies{world.back_up(0), world.back_up(1)};
+  for (const std::size_t node : {0U, 1U}) world.crash(node);
+  world.damage(0);
+  world.wipe(1);
+  world.heal();
+  for (const std::size_t node : {0U, 1U}) world.start(node);
+  world.run(5 * kSecondTicks);
+  REQUIRE(redis(world, 2, "get n; del n") == "1; 1");
+  const auto return_to_copy = [&](std::size_t node) {
+    world.run(5 * kSecondTicks);
+    world.crash(node);
+    world.restore(node, copies[node]);
+    world.start(node);
+  };
+  return_to_copy(1);
+  world.run(5 * kSecondTicks);
+  redis(world, 2, "set x v; del x");  // its collection causes a checkpoint without unstable dots
+  for (const std::size_t node : {0U, 2U}) {
+    world.run(5 * kSecondTicks);
+    world.stop(node);
+    world.start(node);
+  }
+  return_to_copy(1);
+  return_to_copy(0);
+  world.cut({{0, 1}, {2}});
+  return wrong_read(world, "get n", "10");
+}
+
 // An old copy delivers an increment that has been restored. `ticks` after it starts, `deleter` is
 // isolated and deletes the counter. It has seen the original, the restored increment or both.
 inline std::string delete_follows_old_copy(std::size_t deleter, int ticks) {

@@ -412,6 +412,7 @@ TEST_CASE("refill: an old copy of the directory does not count a restored increm
 
 TEST_CASE("refill: a delete removes a restored increment and its original") {
   CHECK(old_copy_follows_delete() == "");
+  CHECK(restart_precedes_old_copies() == "");
   CHECK(delete_meets_original(0) == "");
   CHECK(delete_meets_original(1) == "");
 }
