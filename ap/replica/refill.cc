@@ -136,7 +136,8 @@ std::vector<Change> refill_rows(const WholeRecords& each, const std::vector<Reco
     CAPSTAN_ASSERT(read);  // the log has checked its checksums
     // A change takes more than a byte there.
     before.revision.value += record.head.size() + (record.body ? record.body->size() : 0);
-    if (read->kind == RecordKind::kGroup) before.group.merge(group_of(read->group));
+    if (read->kind == RecordKind::kGroup && read->group.empty()) before.group = {};
+    if (!read->group.empty()) before.group.merge(group_of(read->group));
     if (record.position < before.refill.from) continue;  // is among what was kept
     if (record.type != RecordType::kDelta || read->kind == RecordKind::kSlice) continue;
     if (read->kind == RecordKind::kBroughtBack) kept.erase(read->row);

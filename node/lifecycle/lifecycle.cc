@@ -456,6 +456,7 @@ std::optional<std::string> Lifecycle::rejection() const {
   if (has_link() || (options_.mode == Mode::kCp && !formed_)) return std::nullopt;
   const std::optional<std::string> why = rejections_.rejection(formed_, members_.present.size());
   if (!why) return std::nullopt;
+  if (wrong_mode()) return options_.name + " restarts to join its cluster: " + *why;
   return options_.name + " is rejected by its peers and accepts no writes: " + *why +
          (formed_ ? "."
                   : ". If its token or member names are wrong, start it with the right ones on a "

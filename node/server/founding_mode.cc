@@ -3,8 +3,11 @@
 #include <array>
 #include <charconv>
 #include <filesystem>
+#include <span>
 #include <system_error>
+#include <utility>
 
+#include "ap/replica/log_record.h"
 #include "core/api/peer_greeting.h"
 #include "core/storage/file.h"
 #include "core/storage/identity.h"
@@ -52,6 +55,17 @@ Status move_durably(const std::filesystem::path& from, const std::filesystem::pa
   }
   const Status synced = sync_directory_at(to.parent_path());
   return synced ? sync_directory_at(from.parent_path()) : synced;
+}
+
+// The store has derived its member IDs from the flags, and the cluster may use others.
+Status clear_stored_members(DataDirOptions options) {
+  options.receipt.clear();
+  options.refills = false;
+  Result<DataDir> data = open_data_dir(options);
+  if (!data) return std::unexpected(data.error());
+  const Record mark{RecordType::kMark, ap::mark_of_group({}), nullptr};
+  const auto written = data->log.wal->append(std::span(&mark, 1));
+  return written ? data->log.wal->sync() : std::unexpected(written.error());
 }
 
 bool is_absent(const std::filesystem::path& path) {
@@ -109,11 +123,14 @@ Result<std::optional<Mode>> continue_mode_conversion(const std::string& data_dir
   return Mode::kAp;
 }
 
-Status adopt_converted_store(const std::string& data_dir, Epoch keyspace, const std::string& path) {
+Status adopt_converted_store(const std::string& data_dir, Epoch keyspace, DataDirOptions options) {
+  const std::string path = options.path;
   const auto store = find_converted(data_dir, "disk-", converted_suffix(keyspace));
   if (!keyspace || !store || !is_absent(path)) return {};
   const std::optional<StoredMode> stored = stored_mode(*store);
   if (!stored || stored->founded_in != Mode::kAp) return {};
+  options.path = *store;
+  if (Status cleared = clear_stored_members(std::move(options)); !cleared) return cleared;
   const Status created = sync_directory_at(std::filesystem::path(path).parent_path());
   return created ? move_durably(*store, path) : created;
 }

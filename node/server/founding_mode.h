@@ -17,6 +17,7 @@
 #include <optional>
 #include <string>
 
+#include "core/storage/data_dir.h"
 #include "core/util/result.h"
 #include "core/util/types.h"
 
@@ -35,7 +36,7 @@ Status record_default_switch(const std::string& data_dir, NodeId node);
 Status begin_mode_conversion(const std::string& data_dir, NodeId node, const std::string& refusal);
 // Step 2. Returns the founding mode, or nullopt if no conversion has begun.
 Result<std::optional<Mode>> continue_mode_conversion(const std::string& data_dir);
-// Step 3. It does nothing unless a converted store belongs to the keyspace, and `path` is free.
-Status adopt_converted_store(const std::string& data_dir, Epoch keyspace, const std::string& path);
+// Step 3. It does nothing unless a converted store belongs to the keyspace, and its path is free.
+Status adopt_converted_store(const std::string& data_dir, Epoch keyspace, DataDirOptions options);
 
 }  // namespace capstan::node

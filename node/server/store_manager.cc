@@ -240,8 +240,7 @@ void StoreManager::allow_formats(OpenStore& store) const {
 void StoreManager::open(GroupId id, std::optional<Durability> durability, Opened opened) {
   run_job([this, id, durability, root = config_.data_dir, options = directory_options(id),
            opened = std::make_shared<Opened>(std::move(opened))](const std::stop_token& stop) {
-    if (const Status moved = adopt_converted_store(root, creation_epoch(id), options.path);
-        !moved) {
+    if (const Status moved = adopt_converted_store(root, creation_epoch(id), options); !moved) {
       trace(Level::kWarn, "store_orphaned", moved.error().context);
     }
     Result<DataDir> data = open_and_recover(options);

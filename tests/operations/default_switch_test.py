@@ -179,6 +179,21 @@ def an_empty_isolated_node_merges_its_writes(cluster, number):
     assert "orphaned" not in json.dumps(empty.status())
 
 
+@cluster_case(on="cp", auth=True)
+def an_added_member_merges_its_isolated_writes_and_requires_a_login(cluster):
+    switch(cluster, "ap")
+    empty = cluster.add()
+    cluster.wait_voters()
+    cluster.use_current_member_list(empty)
+    login, cluster.login = cluster.login, None
+    start_empty_and_alone(cluster, empty, "ap")
+    cluster.login = login
+    cluster.start()
+    for node in cluster.nodes:
+        eventually_equal(lambda: node.redis("GET", "late"), "v")
+    assert "NOAUTH" in str(empty.redis("GET", "late", login=False, check=False))
+
+
 @cluster_case(on="cp")
 def an_interrupted_conversion_continues(cluster):
     switch(cluster, "ap")
