@@ -80,16 +80,17 @@ class ProfiledServer:
         costs = []
         for number in range(1, WINDOWS + 1):
             write_keys()
-            self.control("--zero")
+            self.control("zero")
             operations = window()
-            self.control("--dump")
+            self.control("dump")
             total = read_profile((self.directory / f"profile.{number}").read_text())
             costs.append(Cost(round(total.instructions / operations),
                               round(total.allocations / operations, 2)))
         return Cost(min(x.instructions for x in costs), min(x.allocations for x in costs))
 
     def control(self, action: str) -> None:
-        subprocess.run(["callgrind_control", action, str(self.server.pid)], check=True,
+        """Timers run meanwhile and are counted, so this avoids the slower callgrind_control."""
+        subprocess.run(["vgdb", f"--pid={self.server.pid}", action], check=True,
                        capture_output=True)
 
 
@@ -177,7 +178,7 @@ def measure(bench: Bench, names: Sequence[str]) -> None:
         cost, reference = bench.cost(name), " | "
         if name in COMMANDS:
             redis = bench.command(name, "redis").instructions
-            reference = f"{redis:,} | {cost.instructions / redis:.1f}"
+            reference = f"{redis:,} | {cost.instructions / redis:.2f}"
         print(f"| {name} | {cost.instructions:,} | {cost.allocations:.1f} | {reference} |",
               flush=True)
 

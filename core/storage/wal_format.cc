@@ -124,7 +124,8 @@ Result<std::vector<RecoveredRecord>> records_of(const Group& group) {
 Hash128 finish_group(std::string& buffer, const GroupFields& fields, std::uint64_t salt) {
   CAPSTAN_ASSERT(buffer.size() >= kGroupHeaderBytes);
   const ByteView body = ByteView(buffer).substr(kGroupHeaderBytes);
-  std::string header(sizeof(std::uint64_t), '\0');
+  thread_local std::string header;  // its memory is reused: one append can have many padding groups
+  header.assign(sizeof(std::uint64_t), '\0');
   put_u64(header, fields.number);
   put_u64(header, fields.durable);
   put_u32(header, static_cast<std::uint32_t>(body.size()));

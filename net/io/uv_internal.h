@@ -73,6 +73,7 @@ struct Loop::State {
   std::vector<Task> deferred;
   std::vector<std::shared_ptr<Flushable>> dirty;
   std::set<std::shared_ptr<Timer::State>, Earlier> timers;
+  decltype(timers)::node_type spare_timer_node;  // rearming a timer does not allocate
   std::uint64_t timers_armed = 0;
   std::map<int, Signal*> signals;
   std::vector<char> read_buffer;   // of all streams, one callback at a time

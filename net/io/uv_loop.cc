@@ -151,7 +151,10 @@ bool Loop::State::turn_is_long() const {
 void Loop::State::close_turn() {
   if (!deferred.empty()) {
     open_turn();
-    for (Task& task : std::exchange(deferred, {})) task();
+    auto tasks = std::exchange(deferred, {});
+    for (Task& task : tasks) task();
+    tasks.clear();
+    if (deferred.empty()) deferred.swap(tasks);  // keeps the capacity
   }
   run_timers();
   const bool had_turn = in_turn;
@@ -231,12 +234,18 @@ void Loop::State::run_timers() {
 void Loop::State::arm(const std::shared_ptr<Timer::State>& timer, Micros deadline) {
   timer->deadline = deadline;
   timer->order = ++timers_armed;
-  timers.insert(timer);
+  if (spare_timer_node) {
+    spare_timer_node.value() = timer;
+    timers.insert(std::move(spare_timer_node));
+  } else {
+    timers.insert(timer);
+  }
 }
 
 void Loop::State::disarm(const std::shared_ptr<Timer::State>& timer) {
   if (timer->order == 0) return;
-  timers.erase(timer);
+  spare_timer_node = timers.extract(timer);
+  spare_timer_node.value().reset();
   timer->order = 0;
 }
 

@@ -417,7 +417,7 @@ void Lifecycle::follow_standing(const NodeFacts& facts) {
   std::vector<MemberId> listed;
   bool all_connected = true;
   for (const MemberFacts::Entry& member : members_.present) {
-    listed.push_back(member.id);
+    if (!rejections_.empty()) listed.push_back(member.id);  // most ticks allocate nothing
     all_connected = all_connected && (member.id == options_.self || links_.contains(member.id));
   }
   if (record_.founding && (all_connected || !is_ap)) record_.founding->complete = true;

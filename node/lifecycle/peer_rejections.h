@@ -27,6 +27,7 @@ class PeerRejections {
   // expires, because the member that made it may be gone.
   void expire(const std::vector<MemberId>& members, bool has_link, Micros now);
 
+  bool empty() const { return refusals_.empty(); }
   // A member of this cluster reports that this node was removed.
   bool removed() const;
   // A member's report that another process runs as this member.

@@ -141,6 +141,7 @@ class Machine {
   // Learned later: what a member announced of itself.
   void describes_itself(MemberId member, std::string name, std::vector<std::string> client_urls);
 
+  std::shared_ptr<const Catalog> catalog() const;
   // Everyone who belongs to the cluster now.
   std::vector<Member> members() const { return catalog()->members(); }
   bool announces_address() const { return address_update_.pending(); }
@@ -187,7 +188,6 @@ class Machine {
   std::optional<Refusal> lifecycle_refusal(const RequestBody& body) const;
 
   void warn_of_open_peer_port();
-  std::shared_ptr<const Catalog> catalog() const;
   std::vector<Member> list_members() const;
 
   // ---- node/machine/machine_requests.cc

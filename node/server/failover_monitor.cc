@@ -48,7 +48,7 @@ net::Topology FailoverMonitor::refresh() {
   broker_.set_ready(ready);
   const cp::Engine* log = machine_.rules().own().mode == Mode::kCp ? machine_.log() : nullptr;
   net::Topology topology{service_, {}};
-  for (const Member& member : machine_.members()) {
+  for (const auto catalog = machine_.catalog(); const Member& member : catalog->members()) {
     const std::optional<HostPort> address = client_tcp_address(member);
     if (!address || member.witness) continue;
     const bool self = member.id == machine_.config().engine.self;

@@ -27,7 +27,7 @@ std::string clock_problem(const Machine& machine) {
   if (own.verdict == ClockOffsets::Verdict::kOutvoted) {
     return describe(self, -own.median, "the majority");
   }
-  for (const Member& peer : machine.members()) {
+  for (const auto catalog = machine.catalog(); const Member& peer : catalog->members()) {
     if (!clocks.exceeds(peer.id, machine.now())) continue;
     return describe(peer.name, clocks.estimate(peer.id, machine.now())->offset, self);
   }
@@ -83,12 +83,12 @@ net::Health HealthMonitor::assess(const Machine& machine,
   }
   for (const ReplicationGroup& group : machine.groups().all()) {
     if (group.retired || group.mode() != Mode::kAp) continue;
-    const std::string name = "the AP keyspace of epoch " + std::to_string(group.id.value);
+    const auto name = [&] { return "the AP keyspace of epoch " + std::to_string(group.id.value); };
     if (found.full.empty() && group.ap()->over_quota()) {
-      found.full = name + " exceeds --quota-ap-bytes; puts are refused";
+      found.full = name() + " exceeds --quota-ap-bytes; puts are refused";
     }
     if (found.stalled.empty() && group.ap()->stalled()) {
-      found.stalled = name + " is waiting for the disk; writes are refused";
+      found.stalled = name() + " is waiting for the disk; writes are refused";
     }
   }
   if (const cp::Engine* engine = machine.cp_engine()) {
@@ -97,7 +97,9 @@ net::Health HealthMonitor::assess(const Machine& machine,
   const Lifecycle::Assessment lifecycle = machine.assess();
   if (found.closed.empty()) found.closed = lifecycle.keyspace_problem;
 
+  constexpr std::size_t kChecksMax = 7;
   net::Health health;
+  health.checks.reserve(kChecksMax);
   const auto check = [&](const char* name, const std::string& problem) {
     health.checks.push_back({name, problem.empty(), problem});
   };
