@@ -26,6 +26,7 @@
 #include "datatypes/key_removal.h"
 #include "datatypes/list_commands.h"
 #include "datatypes/name_index.h"
+#include "datatypes/request_budget.h"
 #include "datatypes/script_call.h"
 #include "datatypes/stream_commands.h"
 
@@ -38,9 +39,8 @@ namespace {
 // ---- Strings and numbers ------------------------------------------------------------------------
 
 // `name`: the key, or a field of it.
-DataResult add_to(DataStore& store, const std::string& name, std::int64_t by,
-                  const char* not_a_number) {
-  const std::optional<std::string> old = store.get(name);
+DataResult add_to(DataStore& store, const std::string& name, const std::optional<std::string>& old,
+                  std::int64_t by, const char* not_a_number) {
   const std::optional<Amount> value = old ? Amount::parse(*old) : Amount();
   // Redis refuses a value beyond 64 bits, but a merged counter may return into the range.
   if (!value || !value->is_integer() || (!value->narrow() && !store.is_integer_counter(name))) {
@@ -53,8 +53,11 @@ DataResult add_to(DataStore& store, const std::string& name, std::int64_t by,
 }
 
 DataResult count(DataStore& store, const std::string& key, std::int64_t by) {
-  if (!store.has(key) && has_collection(store, key)) return not_a_string(store, key);
-  return add_to(store, key, by, "ERR value is not an integer or out of range");
+  // Members of all releases must charge the same work: one lookup for the type, one for the value.
+  const std::optional<std::string> old = store.get(key);
+  if (!old && has_collection(store, key)) return not_a_string(store, key);
+  store.charge_work(kLookupCost + key.size());
+  return add_to(store, key, old, by, "ERR value is not an integer or out of range");
 }
 DataResult incr(DataStore& store, const Args& args) { return count(store, args[1], 1); }
 DataResult decr(DataStore& store, const Args& args) { return count(store, args[1], -1); }
@@ -365,7 +368,8 @@ DataResult hincrby(DataStore& store, const Args& args) {
   if (!by) return error("ERR value is not an integer or out of range");
   const Elements hash(store, args[1], DataType::kHash);
   if (!hash.usable()) return wrong_type();
-  return add_to(store, hash.at(args[2]), *by, "ERR hash value is not an integer");
+  const std::string field = hash.at(args[2]);
+  return add_to(store, field, store.get(field), *by, "ERR hash value is not an integer");
 }
 
 // ---- All of them --------------------------------------------------------------------------------

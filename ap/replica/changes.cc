@@ -16,6 +16,8 @@ constexpr std::size_t kChangeBlockBytes = std::size_t{16} << 10;
 // Deleting a large range must not load all its values. Later events have no previous value.
 constexpr std::size_t kDeletedBytesMax = std::size_t{64} << 20;
 
+char* copy_field(ByteView bytes, char* to) { return to + bytes.copy(to, bytes.size()); }
+
 // One version of a key, ready to be copied into a block.
 class ChangeSide {
  public:
@@ -27,7 +29,7 @@ class ChangeSide {
   ChangeSide& operator=(const ChangeSide&) = delete;
 
   std::size_t size() const { return numbers_.bytes().size() + value_.size(); }
-  void append_to(std::string& out) const { out.append(numbers_.bytes()).append(value_); }
+  char* copy_to(char* at) const { return copy_field(value_, copy_field(numbers_.bytes(), at)); }
 
  private:
   std::string counter_text_;
@@ -76,7 +78,9 @@ class PackedChange final : public WatchHistory::Change {
 
 }  // namespace
 
-void Changes::add(Revision revision, ByteView key, const Cell* was, const Cell* is) {
+// Inlining text_of() removes its temporary amounts, which every increment would pay for twice.
+[[gnu::flatten]] void Changes::add(Revision revision, ByteView key, const Cell* was,
+                                   const Cell* is) {
   if (was != nullptr && !was->live()) was = nullptr;
   if (is != nullptr && !is->live()) is = nullptr;
   if (was == nullptr && is == nullptr) return;
@@ -98,9 +102,13 @@ void Changes::add(Revision revision, ByteView key, const Cell* was, const Cell* 
   for (std::size_t at = block.empty() ? 0 : block.size() + size; at < end; at += kLineBytes) {
     __builtin_prefetch(block.data() + at, 1);
   }
-  block.append(head.bytes()).append(key);
-  if (now) now->append_to(block);
-  if (before) before->append_to(block);
+  const std::size_t used = block.size();
+  block.resize_and_overwrite(used + size, [&](char* bytes, std::size_t) {
+    char* at = copy_field(key, copy_field(head.bytes(), bytes + used));
+    if (now) at = now->copy_to(at);
+    if (before) before->copy_to(at);
+    return used + size;
+  });
 }
 
 // Blocks grow with the number of changes, so that a short list wastes little.

@@ -171,7 +171,8 @@ Dot LocalWriter::add(const std::string& key, const Amount& by, CounterKind kind)
   }
   const Bucket bucket = bucket_of(key);
   const Dot dot = begin_write(bucket);
-  CAPSTAN_ASSERT(cell.counter.find(dot.actor)->dot() == dot);
+  const CounterSlot* own = cell.counter.find(dot.actor);
+  CAPSTAN_ASSERT(own->dot() == dot);
   static const Counter kNone;
   for (const CounterSlot& slot : (old ? old->counter : kNone).slots()) {
     if (!slot.live()) {
@@ -184,8 +185,8 @@ Dot LocalWriter::add(const std::string& key, const Amount& by, CounterKind kind)
   thread_local Update update;
   update.counts = true;
   update.stamp = causal_.draw_stamp();
-  update.counter.drop([](const CounterSlot&) { return true; });
-  update.counter.take(*cell.counter.find(dot.actor));
+  if (update.counter.find(dot.actor) == nullptr) update.counter = {};
+  update.counter.take(*own);
   finish_write(bucket, key, std::move(cell), old, update);
   return dot;
 }
