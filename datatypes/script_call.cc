@@ -43,6 +43,7 @@ void each_script(Txn& txn, const Visit& visit) {
 
 DataRequest ScriptCall::request() const {
   std::string input;
+  input.reserve(128);
   put_u8(input, static_cast<std::uint8_t>(protocol));
   put_u64(input, seed);
   put_varint(input, static_cast<std::uint64_t>(received));
@@ -69,7 +70,9 @@ std::optional<ScriptCall> ScriptCall::of(const DataRequest& request) {
   call.seed = in.u64();
   call.received = static_cast<Micros>(in.varint());
   for (auto* list : {&call.keys, &call.arguments}) {
-    for (std::uint64_t left = in.varint(); left > 0 && in.ok(); --left) list->push_back(in.bytes());
+    std::uint64_t left = in.varint();
+    list->reserve(std::min<std::uint64_t>(left, 16));
+    for (; left > 0 && in.ok(); --left) list->push_back(in.bytes());
   }
   const bool valid = in.done() && call.received >= 0 && (call.protocol == 2 || call.protocol == 3);
   return valid ? std::optional(std::move(call)) : std::nullopt;

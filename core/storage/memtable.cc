@@ -190,8 +190,22 @@ const Memtable::Row* Memtable::find(Space space, ByteView key) const {
     // A key begins with its revision, and most revisions have one row.
     const std::uint64_t guess = head_of(key) - head_of(run_.front().first);
     if (guess < run_.size() && run_[guess].first == key) return run_[guess].second;
-    const auto at = std::ranges::lower_bound(run_, key, {}, &Run::value_type::first);
-    return at == run_.end() || at->first != key ? nullptr : at->second;
+    if (key >= run_.back().first) return key == run_.back().first ? run_.back().second : nullptr;
+    // Otherwise the search widens from the position that equally large revisions would give.
+    const double revisions =
+        1 + static_cast<double>(head_of(run_.back().first) - head_of(run_.front().first));
+    const std::ptrdiff_t last = std::ssize(run_) - 1;
+    const double share = std::min(static_cast<double>(guess) / revisions, 1.0);
+    auto low = run_.begin() + static_cast<std::ptrdiff_t>(share * static_cast<double>(last));
+    auto high = low;
+    for (std::ptrdiff_t step = 1; key < low->first; step *= 8) {
+      high = std::exchange(low, low - std::min(step, low - run_.begin()));
+    }
+    for (std::ptrdiff_t step = 1; high->first < key; step *= 8) {
+      low = std::exchange(high, high + std::min(step, run_.end() - 1 - high));
+    }
+    const auto at = std::ranges::lower_bound(low, high, key, {}, &Run::value_type::first);
+    return at->first == key ? at->second : nullptr;
   }
   if (slots_.empty()) return nullptr;
   if (is_last_found(space, key)) return last_found_;

@@ -85,6 +85,7 @@ Engine::State::State(EngineConfig c, Base& base, Disk& disk, Sender& sender,
       ctx{config, base, disk, sender, table, machine, raft, rng},
       raft(raft_options(ctx), recover(recovered), rng.split()) {
   table.cache_key_index(config.key_cache_bytes);
+  table.cache_recent_reads();
   table.guard(ctx.task);
   follow_members();
   if (!raft.has_conflict()) return;

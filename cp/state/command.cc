@@ -107,6 +107,7 @@ void fields(auto io, Like<RangeRequest> auto& range) {
 }
 
 void fields(auto io, Like<DataRequest> auto& data) {
+  if constexpr (decltype(io)::kReads) data.args.reserve(8);
   io.list(data.args, kAsBytes);
   if constexpr (decltype(io)::kReads) io.require(command_of(data) != nullptr);
 }

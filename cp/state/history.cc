@@ -63,10 +63,10 @@ Step step_from(const Tip& tip, Place at) {
   put_varint(step.tip, tip.depth + 1);
   const int rungs = std::popcount(tip.depth + 1) - 1;
   Reader in(tip.ladder);
-  for (int i = 0; i < rungs; ++i) {
-    step.skip = in.left() > 0 ? read_place(in) : tip.at;
-    put_place(step.tip, step.skip);
-  }
+  int kept = 0;
+  for (; kept < rungs && in.left() > 0; ++kept) step.skip = read_place(in);
+  step.tip.append(tip.ladder.substr(0, tip.ladder.size() - in.left()));
+  for (; kept < rungs; ++kept) put_place(step.tip, step.skip = tip.at);
   return step;
 }
 

@@ -127,9 +127,10 @@ void Mvcc::count(ByteView key, int by) {
 }
 
 void Mvcc::remember(ByteView key) {
-  before_->emplace(key, Before{{facts_.revision.value + 1, subs_},
-                               table_.get(Space::kNow, key),
-                               table_.get(Space::kGone, key)});
+  auto now = table_.get(Space::kNow, key);
+  auto gone = now ? std::nullopt : table_.get(Space::kGone, key);  // no key has both rows
+  before_->emplace(key,
+                   Before{{facts_.revision.value + 1, subs_}, std::move(now), std::move(gone)});
 }
 
 void Mvcc::take_back(ByteView key) {
@@ -165,12 +166,9 @@ PutResult Mvcc::put_again(PutView put) {
 }
 
 PutResult Mvcc::put(const PutView& put) {
-  if (before_) {
-    if (before_->contains(put.key)) return put_again(put);
-    remember(put.key);
-  }
+  if (before_ && before_->contains(put.key)) return put_again(put);
   const std::uint64_t revision = facts_.revision.value + 1;
-  const auto now = table_.get(Space::kNow, put.key);
+  auto now = table_.get(Space::kNow, put.key);
   VersionHead head{revision, 1, put.lease};
   std::int64_t lease_before = 0;
   Tip tip;
@@ -205,7 +203,9 @@ PutResult Mvcc::put(const PutView& put) {
   }
   std::string row;
   put_head(row, head);
+  const Place change{revision, subs_};
   row += append(put.key, tip, head, value);
+  if (before_) before_->emplace(put.key, Before{change, std::move(now), std::move(gone)});
   table_.put(Space::kNow, put.key, row);
   hang(put.key, lease_before, head.lease);
   return result;

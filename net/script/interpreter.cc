@@ -62,6 +62,7 @@ class ReplyBuilder {
 
  private:
   void write_table(int depth) {
+    if (!has_hash_part(lua_, -1)) return write_array(depth);
     if (push_field(lua_, "err", LUA_TSTRING)) return out_.error(lua_tostring(lua_, -1));
     if (push_field(lua_, "ok", LUA_TSTRING)) {
       std::string line = lua_tostring(lua_, -1);
@@ -74,6 +75,10 @@ class ReplyBuilder {
     }
     if (push_field(lua_, "map", LUA_TTABLE)) return write_pairs(true, depth);
     if (push_field(lua_, "set", LUA_TTABLE)) return write_pairs(false, depth);
+    write_array(depth);
+  }
+
+  void write_array(int depth) {
     int count = 0;
     for (bool more = true; more; lua_pop(lua_, 1)) {
       lua_rawgeti(lua_, -1, count + 1);

@@ -1,6 +1,7 @@
 // Charges the instructions whose work grows with a string, a table or an argument list. The linker
 // sends these internal calls of the interpreter here (CMakeLists.txt).
 #include <array>
+#include <bit>
 #include <cstddef>
 #include <cstdint>
 #include <cstring>
@@ -52,6 +53,12 @@ void* real_intern(lua_State* lua, const char* text,
                   std::size_t size) asm("__real__Z12luaS_newlstrP9lua_StatePKcm");
 void* charged_intern(lua_State* lua, const char* text,
                      std::size_t size) asm("__wrap__Z12luaS_newlstrP9lua_StatePKcm");
+}
+
+// All other tables share one static node, which lies outside the arena.
+bool has_hash_part(lua_State* lua, int index) {
+  const auto* table = static_cast<const TableLayout*>(lua_topointer(lua, index));
+  return LuaSandbox::running_at(std::bit_cast<const void*>(table->nodes)) != nullptr;
 }
 
 // A traversal skips the empty slots of a table one by one.

@@ -253,13 +253,13 @@ constexpr Guard kMath[] = {{"abs"},   {"ceil"}, {"deg"},      {"floor"}, {"fmod"
 
 }  // namespace
 
-void open_standard_library(lua_State* lua) {
+void open_standard_library(lua_State* lua, bool with_math) {
   open_guarded(lua, luaopen_base, kBase);
   lua_register(lua, "ipairs", each_element);
   lua_register(lua, "pcall", protected_call);
   lua_register(lua, "xpcall", call_with_handler);
   open_guarded(lua, luaopen_string, kString);
-  open_guarded(lua, luaopen_math, kMath);
+  if (with_math) open_guarded(lua, luaopen_math, kMath);
   open_guarded(lua, luaopen_table, kTable);
   lua_pushcfunction(lua, concatenate);
   lua_setfield(lua, 1, "concat");

@@ -36,10 +36,19 @@ int refuse_global(lua_State* lua) {
                     luaL_checkstring(lua, 2));
 }
 
+// A script reaches a global only by its name or through _G. The two operators use a metatable.
+bool may_use_math_or_codecs(ByteView source) {
+  constexpr ByteView kWords[] = {"_G",           "bit",  "cjson", "cmsgpack",
+                                 "getmetatable", "math", "%",     "^"};
+  return std::ranges::any_of(kWords, [&](ByteView word) { return source.contains(word); });
+}
+
+template <bool kHasMathAndCodecs>
 int open_libraries(lua_State* lua) {
-  for (const auto open :
-       {open_standard_library, open_math, open_patterns, open_codecs, open_redis}) {
-    open(lua);
+  open_standard_library(lua, kHasMathAndCodecs);
+  lua_settop(lua, 0);
+  for (const auto open : {open_math, open_patterns, open_codecs, open_redis}) {
+    if (kHasMathAndCodecs || (open != open_math && open != open_codecs)) open(lua);
     lua_settop(lua, 0);
   }
   for (const char* name : {"KEYS", "ARGV"}) {
@@ -65,10 +74,15 @@ int open_libraries(lua_State* lua) {
 LuaSandbox::LuaSandbox() {
   lua_State* const lua = lua_newstate(allocate, this);  // allocate() reads lua_ meanwhile
   lua_ = lua;
-  const int status = lua_cpcall(lua_, open_libraries, nullptr);
-  CAPSTAN_ASSERT(status == 0);
-  lua_gc(lua_, LUA_GCCOLLECT, 0);
-  empty_image_ = arena_.image();
+  const auto image_with = [this, blank = arena_.image()](lua_CFunction open) {
+    arena_.restore(blank);
+    const int status = lua_cpcall(lua_, open, nullptr);
+    CAPSTAN_ASSERT(status == 0);
+    lua_gc(lua_, LUA_GCCOLLECT, 0);
+    return arena_.image();
+  };
+  full_image_ = image_with(open_libraries<true>);
+  small_image_ = image_with(open_libraries<false>);
 }
 
 std::unique_ptr<LuaSandbox, LuaSandbox::Return> LuaSandbox::borrow() {
@@ -109,7 +123,7 @@ LuaSandbox* LuaSandbox::running_at(const void* address) {
 std::expected<LuaSandbox::Compiled, std::string> LuaSandbox::compile(ByteView source) {
   const auto text = prepare_source(source);
   if (!text) return std::unexpected(text.error());
-  arena_.restore(empty_image_);
+  arena_.restore(may_use_math_or_codecs(source) ? full_image_ : small_image_);
   run_ = {};
   lua_gc(lua_, LUA_GCSTOP, 0);  // the parser of Lua 5.1.5 does not protect the chunk's name
   if (luaL_loadbuffer(lua_, text->data(), text->size(), "@user_script") != 0) {

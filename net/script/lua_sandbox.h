@@ -2,6 +2,7 @@
 //
 // Each run starts from a memory image that was taken after the script's compilation. It therefore
 // sees nothing of an earlier run, and a cached script behaves exactly like a new one.
+// The image omits the math and codec libraries if the source cannot reach them.
 //
 // Invariants:
 // - A run depends only on the source and on the values that the caller passes in. The charges, the
@@ -84,7 +85,7 @@ class LuaSandbox {
   LuaArena arena_;
   Run run_;
   lua_State* lua_ = nullptr;
-  std::string empty_image_;
+  std::string full_image_, small_image_;               // without a script
   std::unordered_map<std::uint64_t, Compiled> cache_;  // by the hash of the source
   std::size_t cached_bytes_ = 0;
 };
@@ -93,9 +94,11 @@ class LuaSandbox {
 ByteView check_text(lua_State* lua, int index);
 // An argument that C converts to an int. Outside its range, that conversion depends on the CPU.
 int check_small_integer(lua_State* lua, int index, int absent = 0);
+// False if the table of a running script has only an array part, and thus no string key.
+bool has_hash_part(lua_State* lua, int index);
 
 // Each adds to the globals.
-void open_standard_library(lua_State* lua);  // lua_library.cc
+void open_standard_library(lua_State* lua, bool with_math);  // lua_library.cc
 void open_math(lua_State* lua);              // lua_math.cc
 void open_patterns(lua_State* lua);          // lua_patterns.cc
 void open_codecs(lua_State* lua);            // lua_codecs.cc

@@ -99,6 +99,15 @@ def a_script_reaches_nothing_outside_its_run(node):
         assert_equal(evaluate(node, source), ["nil", "nil", "function"])
 
 
+@node_case(on="cp")
+def a_script_has_every_library_that_it_can_reach(node):
+    for name in ("bit", "cjson", "cmsgpack", "math", "string", "table"):
+        for expression in (name, "_G[ARGV[1]]"):
+            assert_equal(evaluate(node, f"return type({expression})", [], name), "table")
+    for expression in ("11 % 7", "2 ^ 2", "('abcd'):find('d')", "#type(getmetatable(true)) - 3"):
+        assert_equal(evaluate(node, f"return {expression}"), 4)
+
+
 @cluster_case([DEFAULT_CP, DEFAULT_AP], size=1)
 def a_script_over_a_limit_applies_nothing(cluster, placement):
     node, = cluster.nodes

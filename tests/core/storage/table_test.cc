@@ -66,6 +66,26 @@ void check_against(const Table& table, const Twin& twin, Rng& rng) {
   }
 }
 
+TEST_CASE("table: a history row is found among revisions of any size") {
+  Rng rng(1);
+  for (int round = 0; round < 50; ++round) {
+    MemoryBase base;
+    Table table(base);
+    std::map<std::string, bool> stored;
+    for (char revision = 0; revision < 60; ++revision) {
+      const std::uint64_t rows = rng.below(rng.below(8) == 0 ? 100 : 3);
+      for (std::uint64_t row = 0; row <= rows; ++row) {
+        const std::string key = std::string(7, '\0') + revision + static_cast<char>(row);
+        stored[key] = row < rows;
+        if (row < rows) table.put(Space::kHistory, key, key);
+      }
+    }
+    for (const auto& [key, exists] : stored) {
+      REQUIRE(table.get(Space::kHistory, key).value_or("") == (exists ? key : ""));
+    }
+  }
+}
+
 TEST_CASE(
     "table: reads and scans are those of a std::map, whatever is active, frozen or in the base") {
   for (std::uint64_t seed = 1; seed <= 60; ++seed) {
