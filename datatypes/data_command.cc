@@ -26,6 +26,7 @@
 #include "datatypes/key_removal.h"
 #include "datatypes/list_commands.h"
 #include "datatypes/name_index.h"
+#include "datatypes/redelivery.h"
 #include "datatypes/request_budget.h"
 #include "datatypes/script_call.h"
 #include "datatypes/stream_commands.h"
@@ -562,7 +563,8 @@ std::string sum_text(const std::string& text, std::int64_t by) {
 std::span<const DataCommand> data_commands() {
   static const std::vector<DataCommand> all = [] {
     std::vector<DataCommand> merged(kCommands.begin(), kCommands.end());
-    for (const auto more : {list_commands(), script_commands(), stream::commands()}) {
+    for (const auto more :
+         {list_commands(), redelivery_commands(), script_commands(), stream::commands()}) {
       merged.insert(merged.end(), more.begin(), more.end());
     }
     std::ranges::sort(merged, {}, &DataCommand::name);

@@ -4,6 +4,7 @@
 
 #include "datatypes/expiry.h"
 #include "datatypes/key_removal.h"
+#include "datatypes/redelivery.h"
 
 namespace capstan::data {
 namespace {
@@ -73,6 +74,7 @@ DataResult not_a_string(const DataStore& store, const std::string& key) {
 
 std::uint64_t expiring_keys(const Table& table) {
   std::uint64_t internal = tally_of(table, collection_name({}, DataType::kLease));
+  internal += tally_of(table, kPendingTally);
   if (expiring(table) <= internal) return 0;
   if (!table.prepare_scan(Space::kOrder)) return expiring(table) - internal;
   std::size_t left = kRowsAtOnce;
@@ -131,7 +133,8 @@ bool counts_time(const DataRequest& request) {
   constexpr std::string_view kCommands[] = {
       "end", "getex", "pexpire",    "pexpireat", "pexpiretime", "script.read", "script.run",
       "set", "xadd",  "xautoclaim", "xclaim",    "xgroup",      "xreadgroup"};
-  return !request.args.empty() &&
+  if (request.args.empty()) return false;
+  return request.args[0].starts_with("redelivery.") ||
          std::ranges::find(kCommands, request.args[0]) != std::end(kCommands);
 }
 

@@ -11,6 +11,7 @@
 #include "core/util/check.h"
 #include "core/util/coding.h"
 #include "datatypes/index_batch.h"
+#include "datatypes/redelivery.h"
 
 namespace capstan {
 namespace {
@@ -127,6 +128,8 @@ void element_changed(Table& table, IndexBatch& batch, ByteView element,
     const bool is_expiry_row = collection.back() == static_cast<char>(DataType::kExpiry);
     if (is_expiry_row && is_client_collection(element.substr(size)))
       change(table, kCollections, -by);
+    if (is_expiry_row && data::is_pending_row(element.substr(size)))
+      change(table, data::kPendingTally, by);
   } else if (is && revision.value != 0) {
     change(table, collection, 0, revision);
   }

@@ -55,7 +55,8 @@ std::optional<Refusal> Proposals::encode(const Request& request, const Who& who,
       is_version_2 ? ctx_.config.input_limits.at_least_default() : InputLimits();
   if (write.options.has_budget && is_version_2) {
     limits = request.caller.node_itself ? RequestLimits() : configured;
-    limits->input = input;
+    // The leader returns pending list elements that another node has accepted.
+    limits->input = request.caller.node_itself ? kInputLimitsMax : input;
   }
   write.command =
       encode_command({ctx_.actor, {++last_sequence_}}, request.request_id, request.body,

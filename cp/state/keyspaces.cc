@@ -12,6 +12,7 @@
 #include "cp/state/txn.h"
 #include "datatypes/element.h"
 #include "datatypes/expiry.h"
+#include "datatypes/redelivery.h"
 #include "engine/catalog.h"
 #include "engine/request_traits.h"
 
@@ -20,6 +21,17 @@ namespace {
 
 constexpr std::size_t kForgottenAtOnce = 1000;  // rows
 constexpr std::int64_t kClockOff = 50;          // ms, by which keys may end early
+
+// A key of the keyspace that has a pending row (datatypes/redelivery.h).
+std::optional<std::string> key_in_delivery(const Table& table, const KeyspaceRules& rules,
+                                           const KeyspaceRule& rule) {
+  std::optional<std::string> found;
+  data::each_pending_key(table, rule.prefix, [&](ByteView key) {
+    if (rules.of(key).prefix == rule.prefix) found = key;
+    return !found;
+  });
+  return found;
+}
 
 std::string text_of(const KeyspaceRule& rule) {
   return called(rule) + " (" + std::string(to_text(rule.mode)) + ", epoch " +
@@ -232,8 +244,19 @@ std::optional<TxnRequest> Keyspaces::end_of_keys(Micros time) const {
   std::vector<std::string> keys = mvcc_.moments().due(time / kMillisecond, ours);
   if (keys.empty()) return std::nullopt;
   DataRequest end{{"end"}};
-  std::ranges::move(keys, std::back_inserter(end.args));
-  return TxnRequest{{}, {{std::move(end)}}, {}, true};
+  TxnRequest txn{{}, {}, {}, true};
+  constexpr std::size_t kReturnsMax = 32;  // the other pending rows stay due
+  std::size_t returned_bytes = 0;
+  for (std::string& key : keys) {
+    if (!data::is_pending_row(key)) {
+      end.args.push_back(std::move(key));
+    } else if (txn.success.size() < kReturnsMax && returned_bytes < kEntryBytesMax) {
+      returned_bytes += key.size() + row(key).value_or("").size();
+      txn.success.push_back({data::return_request(key)});
+    }
+  }
+  if (end.args.size() > 1) txn.success.insert(txn.success.begin(), {std::move(end)});
+  return txn;
 }
 
 void Keyspaces::forget_some(const KeyspaceRule& rule) {
@@ -343,6 +366,12 @@ std::optional<Refusal> Keyspaces::refusal(const KeyspaceRequest& change) const {
                    "refused: \"" + found.front() +
                        "\" is a stream, and streams require CP mode. Nothing changed. Delete the "
                        "streams, or give them a CP keyspace of their own."};
+  }
+  if (const auto key = key_in_delivery(table_, with(change.rule).rules(), change.rule)) {
+    return Refusal{Reason::kNotSupported,
+                   "refused: \"" + *key +
+                       "\" has an unacknowledged pop, and --redis-redelivery requires CP mode. "
+                       "Nothing changed. Stop its consumers, and wait for the redelivery."};
   }
   const std::vector<std::string> leased = with(change.rule).leased(change.rule, 1);
   if (leased.empty()) return std::nullopt;
@@ -590,6 +619,7 @@ void Keyspaces::give_up(const KeyspaceRule& rule) {
 // In AP mode from here on. Unless keys have come meanwhile that cannot go there: then it stays.
 KeyspaceRule Keyspaces::left(const KeyspaceRule& rule) {
   if (!leased(rule, 1).empty() || !streams(rule, 1).empty()) return without_change(rule);
+  if (key_in_delivery(table_, rules_, rule)) return without_change(rule);
   keep_certificate(without_change(rule));
   KeyspaceRule away{.prefix = rule.prefix,
                     .mode = Mode::kAp,

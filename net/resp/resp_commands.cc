@@ -349,6 +349,7 @@ std::vector<RespCommand> all_commands() {
     constexpr std::string_view kWithin[] = {"del.some", "end",          "flush",
                                             "list",     "memory.usage", "part"};
     if (std::ranges::find(kWithin, data.name) != std::end(kWithin) || is_script(data) ||
+        data.name.starts_with("redelivery.") ||
         std::ranges::find(all, data.name, &RespCommand::name) != all.end()) {
       continue;
     }

@@ -28,6 +28,7 @@ void RespSession::close_before(std::uint64_t slot) {
 void RespSession::tick() {
   detect_sentinel_client();
   if (detection_ticks_ > 0) --detection_ticks_;
+  if (!deaf_) deliveries_.renew();
   advance_blocked();
   if (yields_since_) wake();
   if (!listener_ || deaf_ || !listener_->has_lost_quorum(context().handler)) return;

@@ -154,7 +154,14 @@ TxnRequest PopCommand::request() const {
   return txn;
 }
 
+void PopCommand::enable_redelivery(Micros after) {
+  if (before_keys.front() != "lmpop") return;
+  before_keys.front() = "redelivery.pop";
+  before_keys.push_back(std::to_string(after / kMillisecond));
+}
+
 std::optional<DataRequest> PopCommand::undo(const DataResult& result) const {
+  if (redelivers()) return std::nullopt;  // the leader returns them
   std::vector<const DataResult*> parts;
   pops::flatten(result, parts);
   if (parts.size() < 2) return std::nullopt;

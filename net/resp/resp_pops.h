@@ -42,6 +42,9 @@ struct PopCommand {
   TxnRequest request() const;
   // False if the data stays on the server, as with BLMOVE and streams.
   bool removes() const { return format == Format::kFlat || format == Format::kNested; }
+  // Makes a command that removes list elements keep them pending (datatypes/redelivery.h).
+  void enable_redelivery(Micros after);
+  bool redelivers() const { return before_keys.front() == "redelivery.pop"; }
   // The write that puts the elements of a result back, if it has any. Requires removes().
   std::optional<DataRequest> undo(const DataResult& result) const;
   void write_reply(RespWriter& out, const DataResult& result) const;

@@ -82,6 +82,7 @@ std::optional<std::string> command_error(const Reply& reply) {
 void RespSession::receive(ByteView bytes) {
   if (deaf_) return;
   last_input_ = context().now;
+  if (!bytes.empty()) deliveries_.acknowledge(first_);
   std::size_t used = 0;
   if (unread_.empty()) {
     used = read(bytes);
@@ -407,6 +408,7 @@ void RespSession::block(PopCommand command) {
     return say_error("ERR refused: a blocking command can wait for at most " +
                      std::to_string(kBlockedKeysMax) + " keys");
   }
+  if (const Micros after = context().options.redis_redelivery) command.enable_redelivery(after);
   blocked_slot_ = first_ + pipe_.size();
   // The charge also tells the memory budget that the client waits for the node and is not stalled.
   pipe_.emplace_back().charge = begin_request(command.request(), true);
@@ -460,7 +462,10 @@ void RespSession::advance_blocked() {
         return self->blocked_.reset();
       }
       self->unblock([&](RespWriter& out) { out.error(error_of(reply)); });
-    } else if (const auto result = pop.on_result(std::get<TxnResult>(std::move(reply.body)))) {
+    } else if (auto result = pop.on_result(std::get<TxnResult>(std::move(reply.body)))) {
+      if (pop.command().redelivers()) {
+        self->deliveries_.add(self->blocked_slot_, *result, self->caller(self->token_));
+      }
       self->unblock([&](RespWriter& out) { pop.command().write_reply(out, *result); });
     } else {
       return self->wake();

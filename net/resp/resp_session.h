@@ -21,6 +21,7 @@
 #include "net/resp/resp_blocked_pop.h"
 #include "net/resp/resp_clients.h"
 #include "net/resp/resp_commands.h"
+#include "net/resp/resp_deliveries.h"
 #include "net/resp/resp_listener.h"
 #include "net/resp/resp_text.h"
 #include "net/resp/resp_waits.h"
@@ -249,6 +250,7 @@ class RespSession final : public Session,
   std::vector<Compare> watched_;
   std::unique_ptr<BlockedPop> blocked_;
   std::uint64_t blocked_slot_ = 0;
+  Deliveries deliveries_{context()};
   std::optional<Micros> pop_deadline_;    // of a request for which the engine has none
   std::optional<Micros> yields_since_;    // the next command waits for blocked clients
   std::optional<RespListener> listener_;  // while it has subscribed to anything

@@ -55,6 +55,7 @@ struct DoorOptions {
   Micros http_idle_timeout = 120 * kSecond;     // a kept-alive connection without a request
   std::shared_ptr<pubsub::Broker> broker = {};  // null: messages stay within this listener
   bool redis_failover = false;                  // treat all Redis clients as Sentinel clients
+  Micros redis_redelivery = 0;                  // see net/resp/resp_deliveries.h; 0: off
   // Returns the error of a script that does not compile.
   std::optional<std::string> (*check_script)(ByteView source) = nullptr;
 };

@@ -46,6 +46,12 @@ void add_asked_command(const DataRequest& data, std::vector<IncidentLog::Asked>&
   const DataCommand* command = command_of(data);
   if (command == nullptr) return;
   const std::string_view name = command->name;
+  if (name == "redelivery.pop") {  // a replay has no connection that could acknowledge it
+    DataRequest plain{{"lmpop", data.args[1], data.args[2]}};
+    plain.args.insert(plain.args.end(), data.args.begin() + command->first_key, data.args.end());
+    return add_asked_command(plain, out);
+  }
+  if (name.starts_with("redelivery.")) return;
   const std::size_t position = std::max<std::size_t>(command->added_key(), 1);
   const std::string key = position < data.args.size() ? data.args[position] : "";  // of a script
   if (command->kind == DataCommand::Kind::kReads || (name == "getex" && data.args.size() == 2)) {

@@ -108,6 +108,8 @@ constexpr Option kOptions[] = {
     {"sentinel-name", kText, "NAME", "", "", "Redis Sentinel service name (default: mymaster)",
      "serve"},
     {"redis-failover", kSwitch, "", "", "", "close Redis connections on quorum errors", "serve"},
+    {"redis-redelivery", kDuration, "TIME", "", "s",
+     "requeue unacknowledged blocking list pops after this time", "serve"},
     {"max-clients", kNumber, "N", "10000", "",
      "most client connections; fewer if the open file limit is low", "serve"},
     {"max-client-memory", kBytes, "BYTES", "256MiB", "",

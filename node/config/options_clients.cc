@@ -61,6 +61,11 @@ Checked<void> read_client_options(const Parsed& parsed, ServeConfig& config) {
     return std::unexpected(parsed.invalid("sentinel-name", "an ASCII name without spaces"));
   }
   config.redis_failover = parsed.on("redis-failover");
+  const Micros redelivery = parsed.has("redis-redelivery") ? parsed.micros("redis-redelivery") : 0;
+  if (redelivery != 0 && (redelivery < kSecond || redelivery > 3600 * kSecond)) {
+    return std::unexpected(parsed.invalid("redis-redelivery", "a time from 1s to 1h, or 0"));
+  }
+  config.redis_redelivery = redelivery;
   return read_web_origins(parsed, config);
 }
 

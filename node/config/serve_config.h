@@ -78,6 +78,7 @@ struct ServeConfig {
   std::vector<std::string> cors = {}, host_whitelist = {};
   std::string sentinel_name = "mymaster";
   bool redis_failover = false;
+  Micros redis_redelivery = 0;
   std::size_t max_clients = kConnectionsMax;
   std::size_t max_client_memory = net::kClientMemoryDefault;
   Micros max_clock_offset = kDefaultMaxClockOffset;

@@ -299,6 +299,7 @@ Status Node::Parts::open_ports() {
   front.names.insert(front.names.end(), config.host_whitelist.begin(), config.host_whitelist.end());
   front.broker = peers.broker();
   front.redis_failover = config.redis_failover;
+  front.redis_redelivery = config.redis_redelivery;
   front.check_script = net::script::compile_error;
   front.cors = config.cors;
   front.restricts_hosts = !config.host_whitelist.empty();

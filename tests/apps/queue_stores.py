@@ -32,8 +32,8 @@ sentinel failover-timeout mymaster 3000
 
 
 class Capstan(Cluster):
-    def __init__(self, **keywords):
-        super().__init__("cp", **keywords)
+    def __init__(self, flags=(), **keywords):
+        super().__init__("cp", flags=["--redis-redelivery=5s", *flags], **keywords)
         self.sentinels = [node.address for node in self.nodes]
 
     def primary(self, other_than=None):

@@ -8,11 +8,13 @@
 #include "ap/wire/mutants.h"
 #include "core/util/mutants.h"
 #include "cp/raft/mutants.h"
+#include "datatypes/mutants.h"
 #include "node/lifecycle/mutants.h"
 #include "node/machine/mutants.h"
 #include "tests/sim/ap_scenarios.h"
 #include "tests/sim/keyspace_scenarios.h"
 #include "tests/sim/level_scenarios.h"
+#include "tests/sim/redelivery_scenarios.h"
 
 namespace capstan::sim {
 namespace {
@@ -93,6 +95,11 @@ TEST_CASE("cluster mutants: a write waits for its decision") {
   cp::Mutants::set(static_cast<int>(cp::Mutant::kUndecidedTimesOut));
   CHECK(isolated_write_is_decided(true) != "");
   cp::Mutants::set(0);
+}
+
+TEST_CASE("cluster mutants: an unacknowledged pop returns to its list") {
+  check_scenario_catches(data::mutants::pending_element_dropped, leader_crashes_during_deliveries);
+  check_scenario_catches(data::mutants::pending_element_leaves_cp, delivery_begins_during_switch);
 }
 
 TEST_CASE("cluster mutants: a stream stays in CP mode") {
