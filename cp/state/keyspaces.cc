@@ -22,17 +22,6 @@ namespace {
 constexpr std::size_t kForgottenAtOnce = 1000;  // rows
 constexpr std::int64_t kClockOff = 50;          // ms, by which keys may end early
 
-// A key of the keyspace that has a pending row (datatypes/redelivery.h).
-std::optional<std::string> key_in_delivery(const Table& table, const KeyspaceRules& rules,
-                                           const KeyspaceRule& rule) {
-  std::optional<std::string> found;
-  data::each_pending_key(table, rule.prefix, [&](ByteView key) {
-    if (rules.of(key).prefix == rule.prefix) found = key;
-    return !found;
-  });
-  return found;
-}
-
 std::string text_of(const KeyspaceRule& rule) {
   return called(rule) + " (" + std::string(to_text(rule.mode)) + ", epoch " +
          std::to_string(rule.epoch.value) + ")";
@@ -259,6 +248,16 @@ std::optional<TxnRequest> Keyspaces::end_of_keys(Micros time) const {
   return txn;
 }
 
+std::vector<std::string> Keyspaces::in_delivery(const KeyspaceRule& rule, std::size_t most) const {
+  std::vector<std::string> keys;
+  data::each_pending_key(table_, rule.prefix, [&](ByteView key) {
+    const bool is_new = keys.empty() || keys.back() != key;
+    if (is_new && rules_.of(key).prefix == rule.prefix) keys.emplace_back(key);
+    return keys.size() < most;
+  });
+  return keys;
+}
+
 void Keyspaces::forget_some(const KeyspaceRule& rule) {
   if (orphans_.erase_outlines(rule)) return;
   std::vector<std::string> names;
@@ -367,9 +366,9 @@ std::optional<Refusal> Keyspaces::refusal(const KeyspaceRequest& change) const {
                        "\" is a stream, and streams require CP mode. Nothing changed. Delete the "
                        "streams, or give them a CP keyspace of their own."};
   }
-  if (const auto key = key_in_delivery(table_, with(change.rule).rules(), change.rule)) {
+  if (const auto keys = with(change.rule).in_delivery(change.rule, 1); !keys.empty()) {
     return Refusal{Reason::kNotSupported,
-                   "refused: \"" + *key +
+                   "refused: \"" + keys.front() +
                        "\" has an unacknowledged pop, and --redis-redelivery requires CP mode. "
                        "Nothing changed. Stop its consumers, and wait for the redelivery."};
   }
@@ -619,7 +618,7 @@ void Keyspaces::give_up(const KeyspaceRule& rule) {
 // In AP mode from here on. Unless keys have come meanwhile that cannot go there: then it stays.
 KeyspaceRule Keyspaces::left(const KeyspaceRule& rule) {
   if (!leased(rule, 1).empty() || !streams(rule, 1).empty()) return without_change(rule);
-  if (key_in_delivery(table_, rules_, rule)) return without_change(rule);
+  if (!in_delivery(rule, 1).empty()) return without_change(rule);
   keep_certificate(without_change(rule));
   KeyspaceRule away{.prefix = rule.prefix,
                     .mode = Mode::kAp,

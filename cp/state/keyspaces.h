@@ -79,6 +79,8 @@ class Keyspaces {
   std::vector<std::string> leased(const KeyspaceRule& rule, std::size_t most) const;
   // Its streams, which keep it in CP mode too.
   std::vector<std::string> streams(const KeyspaceRule& rule, std::size_t most) const;
+  // So do its lists with an unacknowledged pop (datatypes/redelivery.h).
+  std::vector<std::string> in_delivery(const KeyspaceRule& rule, std::size_t most) const;
   // These, as they would be with this rule.
   Keyspaces with(const KeyspaceRule& rule) const {
     KeyspaceRules then = rules_;

@@ -46,6 +46,9 @@ void find_obstacles(const cp::Keyspaces* known, const ap::Engine* group,
     for (std::string& key : known->with(rule).streams(rule, kListedInATurn)) {
       result.obstacles.push_back({std::move(key), "it is a stream, and streams require CP mode"});
     }
+    for (std::string& key : known->with(rule).in_delivery(rule, kListedInATurn)) {
+      result.obstacles.push_back({std::move(key), "it has an unacknowledged pop"});
+    }
     return;
   }
   if (group->busy()) {  // the client asks for the same page again
