@@ -99,9 +99,9 @@ bool has_hash_part(lua_State* lua, int index);
 
 // Each adds to the globals.
 void open_standard_library(lua_State* lua, bool with_math);  // lua_library.cc
-void open_math(lua_State* lua);              // lua_math.cc
-void open_patterns(lua_State* lua);          // lua_patterns.cc
-void open_codecs(lua_State* lua);            // lua_codecs.cc
-void open_redis(lua_State* lua);             // redis_table.cc
+void open_math(lua_State* lua);                              // lua_math.cc
+void open_patterns(lua_State* lua);                          // lua_patterns.cc
+void open_codecs(lua_State* lua);                            // lua_codecs.cc
+void open_redis(lua_State* lua);                             // redis_table.cc
 
 }  // namespace capstan::net::script

@@ -1,7 +1,7 @@
 // No peer may receive a restored write before it is durable (ap/replica/rebuild.h).
 //
-// A node learns of durability in its next turn at the earliest. A counter slot that no vector covers
-// distinguishes a restored write from those of clients.
+// A node learns of durability in its next turn at the earliest. A counter slot that no vector
+// covers distinguishes a restored write from those of clients.
 #pragma once
 
 #include <algorithm>

@@ -85,7 +85,7 @@ const Library kLibraries[] = {
     {R"(zlib\.h)", R"((tests/)?net/grpc/grpc_gzip.*)"},
     {R"(crypt\.h)", R"(node/server/passwords\.cc)"},
     {R"(boost/.*)", R"(net/http/http_reader\.cc|core/util/sliced_task\.cc)"},
-    {R"(simdjson\.h)", R"(lab/check/history_read\.cc)"},
+    {R"(simdjson\.h)", R"(lab/check/history_read\.cc|lab/report/replay\.cc)"},
     {R"(histedit\.h|editline/.*)", R"(lab/commands/line_editor\.cc)"},
     {R"(CLI/.*|toml\+\+/.*|toml\.hpp)", R"(node/config/toml_library\.h)"},
     {R"(openssl/.*)", R"(net/io/(tls_.*|sha256\.cc)|net/http/websocket\.cc|net/resp/resp_scripts\.cc)"},
