@@ -117,7 +117,7 @@ def ap_mode_is_refused(cluster, placement):
     call(worker, "BRPOP", "jobs/l", 0)
     create = ("keyspace", "create", "jobs/", "--mode=ap")
     assert "unacknowledged pop" in node.cli(*create, check=False).stderr
-    listed = node.cli(*create, "--dry-run", check=False)
+    listed = node.cli("switch-mode", "--default", "--mode=ap", "--dry-run", check=False)
     assert "it has an unacknowledged pop" in listed.stdout + listed.stderr, listed
     node.cli("keyspace", "create", "other/", "--mode=ap")
     call(worker, "LLEN", "jobs/l")
