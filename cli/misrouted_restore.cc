@@ -136,10 +136,12 @@ bool is_misrouted(const Conflict& conflict) {
                                         conflict.winner_value == ap::kMisroutedIncrement);
 }
 
-// A counter slot has no timestamp (ap/replica/rebuild.h, ap/replica/stale_writes.h).
+// A counter slot has no timestamp (ap/replica/rebuild.h, ap/replica/stale_writes.h). Neither has a
+// value from a mode switch or a restore, whose incarnation is 0.
 bool is_lost_increment(const Conflict& conflict) {
   if (is_misrouted(conflict)) return conflict.winner_value == ap::kMisroutedIncrement;
-  return conflict.loser_wall == 0 && !conflict.loser_deletes;
+  const std::string actor = conflict.loser_id.substr(0, conflict.loser_id.rfind(':'));
+  return conflict.loser_wall == 0 && !conflict.loser_deletes && !actor.ends_with(":0");
 }
 
 bool are_restored_together(const Conflict& a, const Conflict& b) {

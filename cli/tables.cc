@@ -25,6 +25,7 @@ std::string row_text(const std::string& name) {
 }
 
 std::string time_ago(Micros wall) {
+  if (wall == 0) return "at an unknown time";
   const auto now =
       std::chrono::system_clock::now().time_since_epoch() / std::chrono::microseconds(1);
   return duration_text(std::max<Micros>(now - wall, 0)) + " ago";

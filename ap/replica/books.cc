@@ -7,6 +7,7 @@
 #include "ap/wire/packed.h"
 #include "core/util/check.h"
 #include "core/util/coding.h"
+#include "core/util/hash.h"
 #include "core/util/limits.h"
 #include "datatypes/data_removals.h"
 #include "datatypes/element.h"
@@ -231,7 +232,10 @@ void Books::lost(const std::string& key, const Cell& loser, const Cell& winner) 
   if (loser.deletes && loser.tag.stamp.value % 2 == 1) return merged(loser.tag.dot);
   // Two deletes have the same effect, so neither is lost.
   if (loser.deletes && winner.deletes) return merged(loser.tag.dot);
-  log_loss({key, loser, winner});
+  Loss loss{key, loser, winner};
+  // All rows of the initial snapshot share one dot. Each replica derives the same ID from the key.
+  if (is_beginning(loser.tag.dot)) loss.loser.tag.dot.sequence = {2 + (xxh3(key) >> 12)};
+  log_loss(loss);
 }
 
 void Books::addition_lost(const std::string& key, const Dot& addition, const LwwTag& winner) {
