@@ -325,8 +325,8 @@ StatusResult Machine::describe(const KeyspaceRule& rule) const {
        stores_ ? stores_->set_aside_paths() : std::vector<std::string>()) {
     status.warnings.push_back(
         path +
-        " may hold AP writes that the cluster lacks. Recover them with capstan "
-        "restore-backup --mode=ap --from-data-dir, and then delete the directory");
+        " may hold AP writes that the cluster lacks. If it remains once this node is ready, "
+        "recover them with capstan restore-backup --mode=ap --from-data-dir, and then delete it");
   }
   for (const ReplicationGroup& group : groups_.all()) {
     if (group.retired || group.engine.get() == engine) continue;

@@ -6,7 +6,9 @@
 #include <cstdio>
 #include <cstdlib>
 #include <filesystem>
+#include <iterator>
 #include <utility>
+#include <vector>
 
 #include "ap/replica/replica.h"
 #include "ap/wire/group.h"
@@ -57,6 +59,18 @@ ap::ReplicaOptions offline_replica(MemberId member, const DataDir& data) {
   return options;
 }
 
+std::vector<std::string> orphaned_store_warnings(const std::string& data_dir) {
+  std::vector<std::string> warnings;
+  std::error_code error;
+  for (std::filesystem::directory_iterator at(data_dir + "/orphaned", error), end;
+       !error && at != end; at.increment(error)) {
+    warnings.push_back(at->path().string() +
+                       " may hold AP writes, and is not included. Keep it, and restore it "
+                       "separately with --mode=ap --from-data-dir.");
+  }
+  return warnings;
+}
+
 }  // namespace
 
 std::string store_directory(const std::string& root, const BackupManifest& manifest, GroupId id) {
@@ -64,10 +78,15 @@ std::string store_directory(const std::string& root, const BackupManifest& manif
 }
 
 Result<NodeSnapshot> OfflineBackup::snapshot() {
+  const std::vector<std::string> omitted = orphaned_store_warnings(path_);
+  const auto failed = [&](Error error) {
+    for (const std::string& warning : omitted) error.context += "\nWARNING: " + warning;
+    return std::unexpected(std::move(error));
+  };
   Result<std::unique_ptr<Directory>> root = open_directory(path_, false);
   if (!root) return fail(ErrorCode::kIo, "cannot open the data directory: " + root.error().context);
   Result<Identity> identity = load_identity(**root);
-  if (!identity) return fail(ErrorCode::kIo, path_ + ": " + identity.error().context);
+  if (!identity) return failed({ErrorCode::kIo, path_ + ": " + identity.error().context});
   identity_ = *std::move(identity);
   snapshot_.manifest = {
       .cluster = identity_.cluster, .mode = identity_.mode, .member = identity_.name};
@@ -76,7 +95,8 @@ Result<NodeSnapshot> OfflineBackup::snapshot() {
   Status added = uses_raft_ ? Status() : add_ap_store(rules_.own());
   if (added) added = add_cp_store();
   if (added) added = add_keyspaces();
-  if (!added) return std::unexpected(added.error());
+  if (!added) return failed(added.error());
+  std::ranges::copy(omitted, std::back_inserter(snapshot_.manifest.warnings));
   return std::move(snapshot_);
 }
 

@@ -179,6 +179,23 @@ def an_empty_isolated_node_merges_its_writes(cluster, number):
     assert "orphaned" not in json.dumps(empty.status())
 
 
+@cluster_case(on="cp")
+def each_overwritten_value_of_a_switch_can_be_restored(cluster):
+    n1, _, empty = cluster.nodes
+    n1.redis("MSET", "a", "100", "b", "text", "c", "deleted")
+    switch(cluster, "ap")
+    start_empty_and_alone(cluster, empty, "ap")
+    empty.pipeline([("MSET", "a", "7", "b", "7", "c", "7"), ("DEL", "c")])
+    cluster.start()
+    eventually_equal(lambda: n1.redis("MGET", "a", "b", "c"), ["7", "7", None])
+    rows = sorted(line.split("\t") for line in n1.cli("conflicts", "--plain").stdout.splitlines())
+    assert_equal([row[0] for row in rows], ["a", "b", "c"])
+    assert "at an unknown time" in n1.cli("conflicts").stdout
+    for row in rows:
+        n1.cli("restore", row[1])
+    assert_equal(n1.redis("MGET", "a", "b", "c"), ["100", "text", "deleted"])
+
+
 @cluster_case(on="cp", auth=True)
 def an_added_member_merges_its_isolated_writes_and_requires_a_login(cluster):
     switch(cluster, "ap")
@@ -231,6 +248,11 @@ def isolated_writes_for_a_cp_default_keyspace_are_reported(cluster):
     cluster.start()
     store, = (empty.data / "orphaned").iterdir()
     assert f"{store} may hold AP writes" in json.dumps(empty.status())
+    empty.stop()
+    with Cluster("cp", size=1, start=False) as rest:
+        flags = rest.nodes[0].serve_flags()
+        done = rest.run("restore-backup", f"--from-data-dir={empty.data}", *flags)
+        assert f"{store} may hold AP writes" in done.stderr, done
     with Cluster("ap", size=1, start=False) as recovered:
         node, = recovered.nodes
         recovered.run("restore-backup", f"--from-data-dir={store}", *node.serve_flags())
