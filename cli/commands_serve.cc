@@ -171,14 +171,14 @@ extern const Subcommand kServeCommand = {.name = "serve",
     capstan serve --mode=ap --name=n1 --join=10.0.0.1,10.0.0.2,10.0.0.3
     capstan serve --mode=cp --name=n1 --join=:2379,:2479,:2579
 
-Unnamed members in --join are called n1, n2, ... in order. etcd's URL flags and
---initial-cluster are an alternative to --listen and --join. All client
+Unnamed members in --join are n1, n2, ... in order. etcd's URL flags and
+--initial-cluster can replace --listen and --join. All client
 protocols share one port. An https:// address accepts only TLS.
-A new node needs --user=NAME:PASSWORD to join a cluster that requires a login.
+Joining needs --user=NAME:PASSWORD if logins are required.
 capstan help etcd lists further flags: TLS policy, request limits and listeners.
 
-SIGTERM shuts the node down gracefully. SIGHUP reloads the log settings, the
-disk limits and the TLS files. Other settings require a restart.
+SIGTERM stops the node gracefully. SIGHUP reloads only the log settings, disk
+limits and TLS files.
 Under systemd (Type=notify), the node sends READY=1 once its ports are open.
 )"};
 

@@ -51,7 +51,8 @@ def examples_give_the_textbook_results(name):
         assert text.index("is the fastest level") < text.index("capstan serve --mode=")
     assert "Latency against anomalies" in text and "Requests and replies" in text
     marked = {part.rsplit(">", 1)[1] for part in text.split(" (violation)</text>")[:-1]}
-    assert_equal(len(marked), len(violating))
+    broken = columns_with(report, lambda c: any(one["violations"] for one in c["invariants"]))
+    assert_equal(len(marked), len(broken))
 
 
 @case
