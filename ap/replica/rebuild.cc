@@ -149,7 +149,8 @@ void Rebuild::restore_register(const std::string& row, const Cell& salvaged) {
     const Dot restored = writer_.rewrite(key, salvaged, salvaged.tag.stamp);
     if (!salvaged.deletes) restore_expiry(row, salvaged.tag.dot, restored);
   } else if (is_restored) {
-    if (has_missing_expiry(row)) restore_expiry(row, salvaged.tag.dot, rival.tag.dot);
+    const bool by_peer = rival.tag.dot.actor.node != causal_.node();
+    if (by_peer && has_missing_expiry(row)) restore_expiry(row, salvaged.tag.dot, rival.tag.dot);
   } else if (!salvaged.deletes) {
     cells_.books().lost(key, salvaged, rival);
   }

@@ -1,4 +1,5 @@
-// No peer may receive a restored write before it is durable (ap/replica/rebuild.h).
+// No write may be restored before every member has been heard, and no peer may receive it before it
+// is durable (ap/replica/rebuild.h).
 //
 // A node learns of durability in its next turn at the earliest. A counter slot that no vector
 // covers distinguishes a restored write from those of clients.
@@ -6,6 +7,7 @@
 
 #include <algorithm>
 #include <map>
+#include <set>
 #include <string>
 
 #include "ap/engine/engine.h"
@@ -23,9 +25,9 @@ class SalvageOracle {
     std::erase_if(unsent_, [&](const auto& at) {
       return at.first == node || world_.now() > at.second.time + 5 * kMillisecond;
     });
-    if (engine.keeps_back()) salvaging_[node] = engine.vector();
+    if (engine.keeps_back()) salvaging_[node] = {engine.vector(), unheard(engine)};
     const bool has_restored = !engine.keeps_back() && salvaging_.contains(node);
-    const VersionVector before = has_restored ? salvaging_.extract(node).mapped() : VersionVector();
+    const Turn before = has_restored ? salvaging_.extract(node).mapped() : Turn();
     if (engine.busy() || (unsent_.empty() && !has_restored)) return;
     const ap::Engine::Fingerprint state = engine.fingerprint();
     for (const auto& [origin, write] : unsent_) {
@@ -40,12 +42,17 @@ class SalvageOracle {
     engine.rows().scan(Space::kCell, {}, {}, [&](ByteView, ByteView cell) {
       const Counter counter = ap::decode_cell(cell).counter;
       const CounterSlot* marker = counter.find(state.actor);
-      if (marker != nullptr && !marker->live() && !before.covers(marker->dot()) &&
+      if (marker != nullptr && !marker->live() && !before.vector.covers(marker->dot()) &&
           std::ranges::any_of(counter.slots(), is_restored)) {
         unsent_[node] = {marker->dot(), world_.now()};
       }
       return true;
     });
+    for (const MemberId member : unheard(engine)) {
+      if (unsent_.contains(node) && before.unheard.contains(member)) {
+        world_.fail("salvage", "a write was restored although an unheard member may hold it");
+      }
+    }
   }
 
  private:
@@ -54,8 +61,21 @@ class SalvageOracle {
     Micros time = 0;
   };
 
+  struct Turn {
+    VersionVector vector;
+    std::set<MemberId> unheard;
+  };
+
+  static std::set<MemberId> unheard(const ap::Engine& engine) {
+    std::set<MemberId> members;
+    for (const auto& claim : engine.peer_claims()) {
+      if (!claim.disk) members.insert(claim.member);
+    }
+    return members;
+  }
+
   World& world_;
-  std::map<int, VersionVector> salvaging_;
+  std::map<int, Turn> salvaging_;
   std::map<int, Write> unsent_;  // by origin
 };
 

@@ -136,11 +136,12 @@ inline std::string crash_tears_large_transaction() {
 // A rebuilt replica restores a salvaged increment, and crashes before that write is durable.
 inline std::string crash_follows_restore() {
   EngineWorld world(3);
+  world.put(0, "expiring", "v");
   world.run(kSecondTicks);
   world.cut({{0}, {1, 2}});
   world.run(kSecondTicks);
   REQUIRE(redis(world, 0, "incrby count 3; sadd set m") == "3; 1");
-  redis(world, 0, "mv.set siblings v");
+  REQUIRE(redis(world, 0, "expire expiring 1000") == "1");
   world.run(2 * kSecondTicks);
   world.crash(0);
   world.damage(0);
@@ -156,11 +157,13 @@ inline std::string crash_follows_restore() {
   world.on_send = nullptr;
   world.crash(0);
   const bool removed = redis(world, 2, "srem set m") == "1";
-  const bool deleted = redis(world, 2, "del siblings") == "1";
+  const bool shortened = redis(world, 2, "pttl expiring") != "-1";
+  if (shortened) REQUIRE(redis(world, 2, "expire expiring 100") == "1");
   world.start(0);
   world.run(5 * kSecondTicks);
   if (redis(world, 2, "scard set") != (removed ? "0" : "1")) return "the element is wrong";
-  if (redis(world, 2, "exists siblings") != (deleted ? "0" : "1")) return "the sibling is wrong";
+  const auto ttl = std::stoll(redis(world, 2, "pttl expiring"));
+  if ((ttl > 100'000) == shortened) return "the TTL is " + std::to_string(ttl);
   const std::string count = redis(world, 2, "get count");
   return count == "3" ? "" : "the counter is " + count;
 }
@@ -367,6 +370,28 @@ inline std::string expiry_follows_restored_register() {
   world.run(5 * kSecondTicks);
   const std::string replies = redis(world, 2, "pttl kept; persist expiring");
   return replies == "-1; 1" ? "" : replies;
+}
+
+// A client shortens a restored TTL. The replica then returns to a copy with the salvaged rows.
+inline std::string register_is_restored_again() {
+  EngineWorld world(3);
+  world.run(kSecondTicks);
+  world.cut({{0}, {1, 2}});
+  redis(world, 0, "set k v ex 1000");
+  world.run(2 * kSecondTicks);
+  world.crash(0);
+  world.damage(0);
+  const EngineWorld::Backup copy = world.back_up(0);
+  world.heal();
+  world.start(0);
+  world.run(5 * kSecondTicks);
+  REQUIRE(redis(world, 2, "expire k 100") == "1");
+  world.crash(0);
+  world.restore(0, copy);
+  world.start(0);
+  world.run(5 * kSecondTicks);
+  const auto ttl = std::stoll(redis(world, 2, "pttl k"));
+  return ttl > 0 && ttl < 100'000 ? "" : "the TTL is " + std::to_string(ttl);
 }
 
 // A member leaves while the other one has not opened the Raft log of the keyspaces.

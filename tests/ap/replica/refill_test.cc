@@ -420,6 +420,7 @@ TEST_CASE("refill: a delete removes a restored increment and its original") {
 TEST_CASE("refill: one of two replicas restores a register that both have salvaged") {
   CHECK(replicas_restore_one_register() == "");
   CHECK(expiry_follows_restored_register() == "");
+  CHECK(register_is_restored_again() == "");
 }
 
 TEST_CASE("ap refill: salvaged writes keep their TTLs") {
