@@ -73,7 +73,7 @@ class Engine final : public capstan::Engine {
   // Every member has once reported these writes durable.
   const VersionVector& stable_vector() const;
   std::uint64_t stored_bytes() const;
-  // An unfilled replica lacks data that its peers have (node/machine/lifecycle.h). It replicates,
+  // An unfilled replica lacks data that its peers have (node/lifecycle/lifecycle.h). It replicates,
   // but clients can only change the members. With `hold`, their requests wait instead of failing.
   void set_unfilled(bool unfilled, bool hold);
   // See Quorums::set_contents().

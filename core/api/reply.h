@@ -237,7 +237,7 @@ struct PeerStatus {
   // the two have to be compared whole.
   std::int64_t lacks_keys = 0;
 };
-// See node/machine/lifecycle.h.
+// See node/lifecycle/lifecycle.h.
 struct LifecycleStatus {
   std::string state;        // empty from releases before 0.3.0
   std::string founding_id;  // empty before the founding, and for a restored or older cluster

@@ -388,7 +388,7 @@ const RequestTraits& traits_of(const std::variant<Types...>& body) {
 struct Request {
   RequestBody body;
   std::string request_id;  // the client's own; a retry with the same id applies once; empty: none
-  Micros timeout = 0;      // from arrival; 0: the server's own limit (contract.md, Time and limits)
+  Micros timeout = 0;      // from arrival; 0: the server's own limit
   Epoch epoch{};           // the keyspace epoch the client believes in; 0: any
   Caller caller;
   // A token (SessionRequest). Carried out once this node has seen what it covers.

@@ -97,7 +97,7 @@ class Base {
   // (from, to) descending from just below `to` down to `from` inclusive.
   virtual Status scan_back(Space space, ByteView from, ByteView to, const Visitor& visit) const = 0;
   // All or nothing, durable on return. kNoSpace: nothing happened, try again later; any other error
-  // is final (contract.md).
+  // is final.
   Status commit(const ChangeSource& changes) { return write(Generation::kLive, changes); }
   Status commit(const std::vector<Change>& changes);  // sorted as ChangeSource says
 

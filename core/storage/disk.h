@@ -3,7 +3,7 @@
 // simulated time.
 //
 // Completions come back on the engine's thread, between begin_turn() and end_turn(), in order.
-// There is no error path for append: a write or sync that fails ends the process (contract.md),
+// There is no error path for append: a write or sync that fails ends the process,
 // since afterwards nobody knows what the disk holds. Space is different: writes_allowed() turns
 // false while there is still room to finish what was begun.
 #pragma once

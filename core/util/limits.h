@@ -111,7 +111,7 @@ inline constexpr std::size_t kLogWindowBytes = 4 * 1024 * 1024;
 inline constexpr std::uint64_t kFreeBytesMin = 512ull * 1024 * 1024;  // below it, or 5 %: NOSPACE
 inline constexpr std::uint64_t kLmdbMapBytes = 1ull << 40;
 
-// Time (contract.md); a tick is 10 ms
+// Time; a tick is 10 ms
 inline constexpr Micros kHeartbeatInterval = 50 * kMillisecond;
 inline constexpr Micros kElectionTimeout = 250 * kMillisecond;  // E; drawn from [E, 2E)
 inline constexpr Micros kCompareInterval = 10 * kSecond;        // CP: of members' states

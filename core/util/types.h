@@ -39,7 +39,7 @@ constexpr Number<Tag> next(Number<Tag> n) {
 using Incarnation = std::uint32_t;
 
 // Who may issue write ids: a disk in one of its lives. Never used twice, so that (actor, sequence)
-// names one write for ever. `contract.md` calls it node:incarnation.
+// names one write for ever.
 struct Actor {
   NodeId node;
   Incarnation incarnation = 0;
