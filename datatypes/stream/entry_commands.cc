@@ -201,10 +201,6 @@ DataResult xsetid(DataStore& store, const Args& args) {
   }
   if (!stream.exists())
     return stream.usable() ? data::error("ERR no such key") : data::wrong_type();
-  if (*last < stream.state().max_deleted) {
-    return data::error(
-        "ERR The ID specified in XSETID is smaller than current max_deleted_entry_id");
-  }
   if (!stream.ids(Range::after(*last), 1).empty()) {
     return data::error("ERR The ID specified in XSETID is smaller than the target stream top item");
   }

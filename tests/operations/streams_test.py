@@ -66,7 +66,7 @@ def comparable(reply, name):
     return kind, items
 
 
-@node_case(range(1, 21), on="cp", flags=["--durability=none"], sample=lambda seed: seed == 1)
+@node_case(range(1, 21), on="cp", flags=["--durability=none"], sample=lambda seed: seed in (1, 11))
 def random_commands_agree_with_redis(node, seed):
     rng, succeeded = random.Random(seed), Counter()
     with redis_server() as port, closing(Connection(port)) as redis, \
