@@ -5,6 +5,7 @@
 #include <optional>
 #include <set>
 #include <string_view>
+#include <unordered_set>
 
 #include "lab/check/additions.h"
 #include "lab/check/elements.h"
@@ -14,6 +15,7 @@ namespace {
 
 using Contents = std::vector<std::string_view>;  // of one key, by node; empty: absent
 using Ancestors = std::set<std::string_view>;
+using SupersededValues = std::unordered_set<std::string_view>;
 
 // The writes to one key that may have taken effect.
 class KeyWrites {
@@ -23,6 +25,7 @@ class KeyWrites {
     kind_ = op.kind;
     if (op.acknowledged() && op.end < settled) {
       ++settled_count_;
+      if (op.kind == OpKind::kInsert && op.previous) settled_contexts_.emplace_back(*op.previous);
       return;
     }
     ++recent_count_;
@@ -31,9 +34,10 @@ class KeyWrites {
 
   bool diverge(const Contents& contents, std::int64_t stock) const {
     if (kind_ == OpKind::kAdd || kind_ == OpKind::kTake) return numbers_diverge(contents, stock);
+    const SupersededValues superseded = superseded_siblings();
     std::set<Ancestors> distinct;
     for (const std::string_view content : contents) {
-      if (auto found = ancestors(content)) distinct.insert(*std::move(found));
+      if (auto found = ancestors(content, superseded)) distinct.insert(*std::move(found));
     }
     return distinct.size() > 1;
   }
@@ -50,8 +54,24 @@ class KeyWrites {
     return least < settled_count_ || most - least > recent_count_;
   }
 
+  // The siblings that settled writes have replaced, directly or through recent writes.
+  SupersededValues superseded_siblings() const {
+    SupersededValues found;
+    for (std::vector<std::string_view> pending = settled_contexts_; !pending.empty();) {
+      const std::string_view context = pending.back();
+      pending.pop_back();
+      for (const std::string_view value : values_in(context)) {
+        const auto recent = recent_.find(value);
+        if (!found.insert(value).second || recent == recent_.end()) continue;
+        if (const auto& older = recent->second->previous) pending.emplace_back(*older);
+      }
+    }
+    return found;
+  }
+
   // Returns nullopt if a put on the way has not reported the value that it replaced.
-  std::optional<Ancestors> ancestors(std::string_view content) const {
+  std::optional<Ancestors> ancestors(std::string_view content,
+                                     const SupersededValues& superseded) const {
     Ancestors found, visited;
     for (std::vector<std::string_view> pending = values_in(content); !pending.empty();) {
       const std::string_view value = pending.back();
@@ -64,13 +84,17 @@ class KeyWrites {
       const Operation& write = *recent->second;
       if (write.kind == OpKind::kPut && !write.saw_previous) return std::nullopt;
       if (!write.previous || !visited.insert(value).second) continue;
-      for (const std::string_view older : values_in(*write.previous)) pending.push_back(older);
+      for (const std::string_view older : values_in(*write.previous)) {
+        // The context of a delayed write can name siblings that were gone before it applied.
+        if (!superseded.contains(older)) pending.push_back(older);
+      }
     }
     return found;
   }
 
   OpKind kind_ = OpKind::kPut;
   std::int64_t settled_count_ = 0, recent_count_ = 0;
+  std::vector<std::string_view> settled_contexts_;
   std::unordered_map<std::string_view, const Operation*> recent_;  // by value
 };
 
