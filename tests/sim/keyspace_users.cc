@@ -8,6 +8,7 @@
 #include "ap/engine/engine.h"
 #include "ap/gossip/members.h"
 #include "ap/replica/books.h"
+#include "core/api/reply_gate.h"
 #include "cp/engine/engine.h"
 #include "datatypes/expiry.h"
 
@@ -324,6 +325,29 @@ void KeyspaceUsers::repeat(SimNode& node, std::uint64_t life, const Request& req
     cluster_.counters.add("addition repeated beside the log");
     node.submit(Request(request), [](const Reply&) {});
   });
+  if (!cluster_.options.held_retries) return;
+  // Without votes, a quorum read holds the retry on its connection until the keyspace switches.
+  cluster_.net->drop = [this](int, int, const node::PeerMessage& message) {
+    const auto* gossip = std::get_if<ap::Message>(&message);
+    return !stopped_ && gossip != nullptr && std::holds_alternative<ap::QuorumVote>(gossip->body);
+  };
+  struct Connection final : ReplyGate {
+    State admit_reply() override { return State::kOpen; }
+    void add_output(std::ptrdiff_t /*bytes*/) override {}
+  };
+  for (Micros delay = 0; delay < 200 * kMillisecond; delay += 20 * kMillisecond) {
+    cluster_.world.after(delay, [this, &node, life, request] {
+      if (stopped_ || !node.running() || node.life() != life) return;
+      const auto& [command] = std::get<TxnRequest>(request.body).success.front();
+      Request read =
+          request_of(RangeRequest{.range = {std::get<DataRequest>(command).args[1], ""}});
+      read.consistency = parse_consistency("quorum").value();
+      Request retry = request;
+      read.caller = retry.caller = kRootUser;
+      read.caller.gate = retry.caller.gate = std::make_shared<Connection>();
+      for (const Request& each : {read, retry}) node.submit(each, [](const Reply&) {});
+    });
+  }
 }
 
 void KeyspaceUsers::verify(const std::vector<int>& members, Micros patience) {

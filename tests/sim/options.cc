@@ -40,6 +40,7 @@ const std::map<std::string, bool Options::*> kOptionFlags = {
     {"rot", &Options::rot},
     {"scripts", &Options::scripts},
     {"salvage_crash", &Options::salvage_crash},
+    {"held_retries", &Options::held_retries},
     {"slow_process", &Options::slow_process},
     {"stall", &Options::stall},
     {"sync_error", &Options::sync_error},
