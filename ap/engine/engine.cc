@@ -215,7 +215,12 @@ void Engine::end_turn() {
     const JobQueue::Hold hold(s.jobs);
     if (s.held.size() > 0) s.schedule_retry();
     s.jobs.running() ? s.resume_job() : s.jobs.run_waiting();
-    s.jobs.running() ? s.send_heartbeats() : s.flush();
+    if (s.jobs.running()) {
+      s.send_heartbeats();
+      s.watches.advance();  // watches read only durable changes, so they need not wait
+    } else {
+      s.flush();
+    }
   }
   s.jobs.end_turn();
 }
