@@ -1,3 +1,17 @@
+// The rows that each node derives from the element rows (notation: core/util/coding.h).
+//
+//   "tally": Collection               v element count, [CP: v revision of the last change]
+//   "tally": "n"                      v number of live collections
+//   "order": Sorted set or expiry set, sortable be64 score, element
+//                                     Empty
+//
+// element.h defines element names. Cluster version 2 adds these rows:
+//
+// - A list has the type `q`. Its elements are named by their positions (`crdt/sequence.h`).
+// - A key's row of type `g` holds its generation in decimal, which then appears in its element
+//   names. An expiry row that names a whole collection marks a retired generation.
+// - In CP mode, a delete of the `g` row's element `d` records that the key disappeared, for
+//   `WATCH`.
 #include "datatypes/element.h"
 
 #include <array>

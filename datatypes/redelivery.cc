@@ -1,3 +1,9 @@
+// The layout of pending pops (notation: core/util/coding.h).
+//
+// The `redelivery.*` commands need cluster version 3. A pending list element is a row in its key's
+// collection of type `g`, and has an expiry row. Its name is `p`, `l` or `r` for the end, be64
+// revision, v sequence, and the complement of its be64 index. The `tally` row `p` counts these
+// rows.
 #include "datatypes/redelivery.h"
 
 #include <array>

@@ -1,3 +1,9 @@
+// The layout of a script's input (notation: core/util/coding.h).
+//
+//   u8 RESP version, u64 seed, v Unix time in microseconds, list(b key), list(b argument)
+//
+// A replay runs the script again. The sandbox's libraries, memory layout and charges, and the
+// replies of the commands, are therefore part of the log format.
 #include "datatypes/script_call.h"
 
 #include <algorithm>

@@ -1,3 +1,18 @@
+// The layout of AP users and roles (notation: core/util/coding.h).
+//
+// These are sibling cells under the prefix `ff ff 00 01 75` (`ap/engine/auth.h`). A sibling is `-`
+// for a revocation, or `+` and a payload. Any `-` wins, and otherwise the greatest byte string
+// does. An ID is the be64 XXH3-64 of a dot, or zero for the `root` role. A password's time is in
+// wall milliseconds and exceeds its predecessor's. Revocations are collected after every member has
+// them. Each key suffix has this meaning and payload:
+//
+//   "a"                               Authentication is enabled. Payload: be64 time, b token key,
+//                                     rest root's password hash
+//   "b", b name, ID                   Role. Payload: None
+//   "c", role ID, "r" or "w", XXH3-128 of the payload
+//                                     Permission. Payload: b key, rest range end
+//   "d", b name, ID                   User. Payload: be64 time, rest password hash (or empty)
+//   "e", user ID, role ID             Role grant. Payload: None
 #include "ap/engine/auth.h"
 
 #include <algorithm>

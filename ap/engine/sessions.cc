@@ -1,3 +1,10 @@
+// The layout of a session token (notation: core/util/coding.h).
+//
+// Without keyspaces, a session token is `0` in CP mode and a hex-encoded vector in AP mode. With
+// them, it is `k` and then, in hex, the v latest epoch followed by a v epoch and a vector per AP
+// group. A token that covers CP keys begins with `r`, and has their v revision in front of the
+// latest epoch. A sequence with bit 55 set counts all writes of that node's incarnations up to the
+// entry's.
 #include "ap/engine/sessions.h"
 
 #include <algorithm>

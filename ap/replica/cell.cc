@@ -1,3 +1,19 @@
+// The layout of cells and conflicts (notation: core/util/coding.h). ap/wire/packed.cc defines the
+// shared parts.
+//
+// The `cell` sub-database maps keys to cells, and `conflict` maps be64 numbers to conflicts. A
+// losing cell of the initial snapshot has the sequence 2 + (XXH3-64 of its key >> 12).
+//
+//   cell     = u8 flags (1 no live data, 2 counter, 4 no register, 8 register is a tombstone beside
+//              another part, 16 siblings, 32 written once), [unless flag 4: u64 HLC, dot],
+//              [flag 2: counter], [flag 16: siblings], [unless flag 32: v create revision],
+//              v mod revision, [unless flag 32: v version], rest value
+//   conflict = u8 values retained, b key, b losing cell, b winning cell
+//
+// A losing register that had a TTL has one sibling, which holds its deadline.
+//
+// A digest is the wrapping sum of the XXH3-128 of each live cell. The hash covers the `b` key and
+// the live parts: the register's u64 HLC, dot and value, then the counter, then the siblings.
 #include "ap/replica/cell.h"
 
 #include <algorithm>

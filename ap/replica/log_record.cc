@@ -1,3 +1,32 @@
+// The layout of AP WAL records (notation: core/util/coding.h). ap/wire/packed.cc defines the shared
+// parts. saved_state.cc describes the `ap.*` rows.
+//
+// A record head is a u8 kind and `b` data. Records with a body have type delta, and the others
+// mark. Each kind has this data:
+//
+//   1 local write, 2 remote write     Empty. The body is a delta.
+//   3 sync                            vector of the sender, vector covered afterwards,
+//                                     vector trimmed, horizon, list(b key,
+//                                     dot) of writes that the sender deleted and collected.
+//                                     The body is a chunk.
+//   4 clean shutdown (valid only as the last record)
+//                                     actor, v last sequence, v incarnation
+//   5 state change                    actor, v 1 (provisional writes begin), 3 (rebuild ends),
+//                                     9 (the next local write record ends within a request),
+//                                     a vector hash with bits 0 and 2 set (start after a gap),
+//                                     or the HLC or 0 (provisional writes end)
+//   6 new writes synced, 7 earlier writes synced
+//                                     actor, v 0
+//   8 membership                      members, or nothing to discard the stored ones
+//   9 partition interval              As in "ap.e"
+//   10 salvaged write                 The "ap.r" key without its prefix. The body is a delta.
+//   11 retired actors                 vector
+//   12 voter state (cluster version 3)
+//                                     The value of "ap.q"
+//
+// Replay skips dots that are already covered, and buckets and requests whose last part is missing.
+// After a WAL gap, it checks the causal dependencies of deltas again and ignores chunks, up to the
+// start that recovered from the gap. Once a checkpoint holds `ap.k`, replay begins at that start.
 #include "ap/replica/log_record.h"
 
 #include "ap/wire/packed.h"

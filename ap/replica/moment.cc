@@ -1,3 +1,15 @@
+// The layout of an expiry time (notation: core/util/coding.h). ap/wire/packed.cc defines the shared
+// parts.
+//
+//   expiry   = i64 wall milliseconds, i64 lease (or 0), [dot of its register, or scope], stored as
+//              a sibling; a suspended TTL has the time 2^52 + 1,
+//              and its deadline in place of the lease
+//   scope    = (from cluster version 2) u64 0, u8 flags (1 sealed, 2 deleted, 4, 8, 16, 32),
+//              [flag 4: dot of its register], [flag 8: dot of the register that first had the TTL],
+//              [flag 16: vector of the writes seen, with the latest actor of each node],
+//              [flag 32: counter of the key, as seen]
+//
+// `crdt/expiry_register.h` defines sealed and deleted expiry times. A deleted one sorts as time 0.
 #include "ap/replica/moment.h"
 
 #include <algorithm>

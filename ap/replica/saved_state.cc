@@ -1,3 +1,57 @@
+// The layout of all AP rows in Space::kMeta (notation: core/util/coding.h). ap/wire/packed.cc
+// defines the shared parts.
+//
+//   "ap.m"                            Replica state. Value: u8 format 2, vector, ahead,
+//                                     vector trimmed, u64 HLC, horizon, vector of unsynced writes,
+//                                     u64 their earliest HLC, u8 synced, [if synced: actor],
+//                                     v revision, v live keys, v tombstones (at least 1 if a cell
+//                                     has a dot outside the vector), 256 u128 bucket digests
+//   "ap.b"                            Completed initial snapshot. Value: u128 digest
+//   "ap.l"                            Retired-actor lists. Value: Up to 8 vectors, newest last.
+//                                     A list's ID is its XXH3-64 with the lowest bit set.
+//   "ap.p"                            Provisional writes. Value: vector as in "ap.m",
+//                                     vector of the writes, u64 HLC before them
+//   "ap.k"                            Latest start after a WAL gap.
+//                                     Replay ignores the records before it. Value: actor,
+//                                     v WAL position
+//   "ap.q"                            Voter state (cluster version 3). Value: u8 rebuilt,
+//                                     list(u64 member whose removal is settled)
+//   "ap.n"                            Disk owners. Value: Pairs of u64 node ID and u64 member
+//   "ap.g"                            Membership. Value: members
+//   "ap.c", key                       Up to 65,536 collected tombstones. Value: actor,
+//                                     be64 sequence, be64 HLC (absent in older data)
+//   "ap.h"                            Newest collected tombstone not in "ap.c". Value: be64 HLC
+//   "ap.s", "ap.x", "ap.u" or "ap.d", actor, be64 block
+//                                     Writes that were superseded, expired,
+//                                     merged and since removed, or evicted from "ap.c".
+//                                     Value: Bitmap of 4,096 dots
+//   "ap.v", actor, be64 block         Misrouted writes.
+//                                     Their conflict log entries have a winner without a dot, whose
+//                                     value is "(misrouted write)" or "(misrouted increment)".
+//                                     Value: Bitmap of 4,096 dots
+//   "ap.a", actor, be64 block         Increment chains. Value: 4,096 v distances to the
+//                                     actor's next increment of the same counter (or 0)
+//   "ap.w"                            Rebuild state. Value: u8 active, v starting WAL position,
+//                                     v upper bound of served revisions, v corrupted backends,
+//                                     b last restored "ap.r" key
+//   "ap.y"                            Writes left in corrupted backends; optional,
+//                                     and ignored before 0.3.0. Value: vector
+//   "ap.r", be64 backend number, key  Salvaged data. Value: cell
+//   "ap.e", be64 number               Last 16 partition intervals. Value: u64 number,
+//                                     i64 start and i64 end in wall microseconds (0 if open),
+//                                     u8 settled, list(u64 unreachable member), list(actor,
+//                                     v exclusive first and v last sequence)
+//   "ap.t"                            Staged sync. Value: u8 format 1, u8 full, list(v end bucket,
+//                                     vector) of its sessions,
+//                                     vector of its writes that were held already, vector trimmed,
+//                                     b last chunk without items (empty until the sync is complete)
+//   "ap.t", u8 bucket, be64 number    Staged cells. Value: chunk
+//   "ap.o", be64 snapshot, u8 bucket, key
+//                                     A cell as it was when a served sync began. Value: cell
+//
+// Backups omit `ap.t` and `ap.o`, and earlier releases ignore them. A joining node copies `cell`,
+// `tally`, `order` and `ap.m` without its synced and unsynced actors. It sets `ap.h` to the
+// horizon.
 #include "ap/replica/saved_state.h"
 
 #include "ap/wire/packed.h"

@@ -1,3 +1,11 @@
+// The layout of the AP membership (notation: core/util/coding.h). Members are sorted by ID.
+//
+//   members  = u8 format 1 or 2, u8 Raft bootstrap stage (0 requested, 2 founder agreed,
+//              3 or formerly 1 running), v round, u64 founder (or 0),
+//              [from stage 2: u64 founder's node ID], list(u64 ID, u8 state (0 joining, 1 member,
+//              2 leaving, 3 removed), v version, b name, b address, list(b client URL), [format 2,
+//              used only if one of these is set: v reinstatements, u8 flags (1 irrevocably leaving,
+//              2 removed by force)])
 #include "ap/wire/group.h"
 
 #include <algorithm>

@@ -1,3 +1,54 @@
+// The layout of deltas, sync chunks and the parts that all AP formats share (notation:
+// core/util/coding.h).
+//
+// A cell is the CRDT state of one key. Keys fall into 256 buckets by the top byte of their XXH3-64.
+// During a sync, a bucket's version vector can be ahead of the node's. The trimmed vector covers
+// writes that have left the change index. The GC horizon is the u64 hybrid logical clock (HLC)
+// timestamp of the newest collected tombstone. A restarted actor is unsynced until it has learned
+// its peers' horizons. Every restart retires the node's actor. Messages refer to a shared list of
+// retired actors by ID to stay small.
+//
+//   actor    = u64 node ID (not 0), v incarnation (0 for a keyspace's initial snapshot)
+//   dot      = actor, v sequence (not 0)
+//   vector   = list(dot), sorted by actor, without duplicates
+//   ahead    = list(u8 first bucket, v bucket count, vector)
+//   counter  = list(actor, v first sequence, v last - first, s total,
+//              v last - reset sequence + 1 (0 if never reset), [if reset: s total at the reset])
+//              or, from cluster version 2 and only if the first form cannot hold it:
+//              v 0, list(actor, v first sequence, v last - first,
+//              u8 kind (0 integer, 1 float, 2 score),
+//              decimal total, v last - reset sequence + 1, [if reset: decimal total at the reset])
+//   decimal  = b exact number in up to 8,192 characters: [-]digits[.digits],
+//              without redundant zeros
+//   siblings = list(dot, u8 live, [if live: b value])
+//   time     = s HLC milliseconds minus the previous item's (or minus 0),
+//              v logical counter (< 65,536)
+//
+// Counters and siblings are sorted by their first field, and are never empty. Keys have 1 to 65,536
+// bytes and values at most 1.5 MiB. Timestamps are below 2^62 and sequence numbers below 2^56. A
+// message that breaks these rules is dropped.
+//
+//   delta     = u8 format (2 or 3), first dot, vector dependencies, [format 3: u64 ID of a
+//               retired-actor list with more dependencies], ahead, list(update)
+//   update    = u8 flags (1 delete, 2 counter, 4 register unchanged, 8 sibling, 16 expired,
+//               32 discards lost additions), time, b key, [unless flag 1 or 4: b value],
+//               [flag 2: counter], [flag 32: dot of the removal that won]
+//   chunk     = u8 format 2, u64 session, u32 run, v number, v first bucket, v end bucket,
+//               u8 flags (1 unfinished, 2 last, 4 full, 8 compared), b buckets sent whole,
+//               [flag 8: sorted list(u64 XXH3-64 of a divergent key)], vector, ahead,
+//               vector trimmed, [flag 2: horizon], list(actor), list(item)
+//   item      = [v 2A + more, counter], [v 2(A + 1) + more, siblings], then register or only b key
+//   register  = v 2 * actor index + tombstone, s sequence minus that actor's previous one, time,
+//               b key, [unless tombstone: b value]
+//
+// The updates of a delta have consecutive dots. Valid flags are 0 to 3, 6, 8 and 9, plus 16 if flag
+// 1 or 4 is set. Cluster version 2 adds 38. A heartbeat omits live members at incarnation 0. In a
+// chunk, an empty vector repeats the previous chunk's, `A` is the number of actors, and `more` is 1
+// if another CRDT part follows.
+//
+// packed_bodies.cc declares the other messages. Kinds 17 and 18 need cluster version 3, and a
+// heartbeat's login flags need version 2. A no-change heartbeat holds the XXH3-64 of the last
+// heartbeat with its wall time zeroed.
 #include "ap/wire/packed.h"
 
 #include <algorithm>

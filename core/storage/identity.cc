@@ -1,3 +1,6 @@
+// The file `identity` is replaced by an atomic rename. Its node ID is random and identifies the
+// disk. Its incarnation grows at each start, by a random step in AP stores. Its token hash is an
+// XXH3-64. A stored mode is 1 for CP and 2 for AP.
 #include "core/storage/identity.h"
 
 #include "core/util/coding.h"

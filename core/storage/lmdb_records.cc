@@ -1,3 +1,16 @@
+// The layout of base.lmdb (notation: core/util/coding.h).
+//
+// The main database holds `format` (u32, 1 or 2), `generation` (u64, 0 or 1) and `salt` (8 bytes).
+// The two generations use sub-databases `a.0` to `a.10` and `b.0` to `b.10`. A snapshot is staged
+// in the inactive generation and activated in one transaction. From 0, the sub-databases are
+// `meta`, `now`, `gone`, `history`, `requests`, `cell`, `conflict`, `lease`, `lease key`, `tally`
+// and `order`.
+//
+// A file that is missing, has inconsistent meta pages or ends before a page in use is corrupted.
+//
+// lmdb_records.h shows a record. The hash in a long key is its XXH3-128, seeded with `salt`. The
+// checksum is the low half of the XXH3-64 of the following bytes. Its seed is the key's XXH3-64,
+// which is seeded with the sub-database number plus 1.
 #include "core/storage/lmdb_records.h"
 
 #include <algorithm>

@@ -1,3 +1,19 @@
+// The layout of sorted runs and their manifest (notation: core/util/coding.h).
+//
+// From cluster version 2, a commit can put scattered rows into a sorted run instead of a
+// sub-database. The first run sets `format` to 2. The sub-database `runs` holds the runs of the
+// active generation, and the main database lists them in `manifest`. The newest run that has a key
+// overrides older runs and the sub-database. Runs hold no deletes, and no stored value above 1,500
+// bytes.
+//
+//   runs key   = u8 sub-database, be64 run ID, a stored key that none in the block exceeds
+//   runs value = u64 checksum, then sorted rows of b stored key, b stored value; up to 4,080 bytes
+//   manifest   = u64 XXH3-64 of the rest, v next run ID, then each run,
+//                newest first: u8 sub-database, v ID, v level, v rows, v bytes,
+//                v estimated bytes of the rows that it replaces, v merge target (0 none,
+//                1 the sub-database, or a run ID)
+//
+// A block's checksum is the XXH3-64 of its rows, seeded with the XXH3-64 of its key.
 #include "core/storage/sorted_run.h"
 
 #include <algorithm>

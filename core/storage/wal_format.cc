@@ -1,3 +1,31 @@
+// The layout of a WAL segment (notation: core/util/coding.h).
+//
+// Segments are named `SEQUENCE.wal`, with 16 hexadecimal digits. They hold 64 MiB by default and 4
+// MiB in AP keyspaces, unless one batch needs more. Released segments become `SEQUENCE.past` and
+// then `spare-N`. New spares are zero-filled as `filling`, because overwrites sync faster than
+// appends.
+//
+// The header occupies both the first and the last 512 bytes, and is synced before the segment gets
+// its name. The remainder of the first and last 4 KiB is zero.
+//
+//   0  "capstanW", u32 version 1, u32 zero, u64 cluster ID, u64 node ID
+//  32  u64 sequence, u64 random salt, u64 file size, u64 number of the first batch
+//  64  u128 digest of the previous batch (0 at the start of the WAL)
+//  80  u64 first lost batch (0 if there is no gap), b reason for the gap (up to 300 bytes)
+// 496  u128 XXH3-128 of bytes 0..495
+//
+// Each group commit writes one batch. Batches start on 512-byte boundaries. Before a sync, the
+// writer fills the 4 KiB block with empty batches. No later write touches that block, so a power
+// failure cannot garble it on a disk with 4 KiB sectors. With `--durability=sync`, the writer uses
+// `O_DIRECT` where the file system supports that.
+//
+// The comments at the encoders below give the layouts of a batch and a record. The digest of a
+// batch is the XXH3-128 of its 64-byte header.
+//
+// The record types are 1 hard state, 2 entry, 3 delta, 4 mark and 5 commit. Each hash is seeded
+// with the salt of the hashed batch's segment, so recycled blocks and client data cannot pass for a
+// batch. An empty batch confirms its predecessor after 10 ms of idleness and at each start and
+// stop.
 #include "core/storage/wal_format.h"
 
 #include <algorithm>

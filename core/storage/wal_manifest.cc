@@ -1,3 +1,15 @@
+// The layout of the WAL manifest (notation: core/util/coding.h).
+//
+//   "capstanM", u64 oldest sequence, u64 newest sequence, u64 first batch of the newest segment,
+//   u64 total size of the segments, u64 XXH3-64 of the preceding bytes,
+//   u64 LMDB transaction ID at the last release of a segment, u64 XXH3-64 of the preceding bytes
+//
+// The manifest lists the segments that must exist. It is named `0.past` so that release 0.1.0,
+// which does not update it, deletes it at startup. A missing or corrupted manifest is rebuilt.
+//
+// A `base.lmdb` that ends before that transaction is an old copy, and counts as corrupted. The ID
+// is ignored if its checksum is missing or wrong, because release 0.2.0 writes only the first 48
+// bytes.
 #include "core/storage/wal_manifest.h"
 
 #include "core/util/coding.h"

@@ -1,6 +1,6 @@
 // Opening the log: read it from the disk, tell torn from rotten, go on in a fresh file.
 //
-// The table of docs/formats.md, in the order the code meets it:
+// The findings, in the order in which the code meets them:
 //
 //   no good header                    rot, or a lost file: impaired from the group that should
 //   follow group g bad, and a later header   g was durable once: impaired from g
@@ -11,6 +11,13 @@
 //
 // What was read may be in the disk's cache only (a process that died between write and sync), so
 // the last segment is copied into a fresh file with a new salt and synced before it counts.
+//
+// If the disk has no room for that copy, recovery zeroes the tail of the segment instead. Recovery
+// reads with `O_DIRECT`, because the page cache is unreliable after a failed sync. If one copy of a
+// segment header is bad, it uses the other. A last page of zeros counts as truncation.
+//
+// Damage is recorded as a gap in a new segment, and so is a lost CP backend. Recovery replays the
+// records around a gap, and salvages terms and votes from intact batches inside it.
 #include <algorithm>
 #include <utility>
 

@@ -1,3 +1,30 @@
+// The layout of CP WAL records (notation: core/util/coding.h). Every head starts with u8 format 1
+// and v term, and continues as follows:
+//
+//   Hard state  u64 vote (or 0), u8 state (0 new, 1 normal, 2 recovering), actor,
+//               sorted list(u64 member, actor).
+//               Stores the vote and each member's known incarnation.
+//   Entry       v index, u8 kind (0 commands, 1 configuration). Stores a Raft entry in the body.
+//               A witness omits commands.
+//   Mark        v index, u8 0. Records a snapshot, which replaces earlier entries.
+//   Commit      v index, u8 0. Marks the entries up to this one as committed.
+//
+// The optional body of a hard state detects old directory copies (`cp/raft/peer_marks.h`): u8 1,
+// list(u64 member, actor, start), list(start) of this member. A `start` is a v count and a u64
+// nonce. A member that has seen peers replace their disks writes u8 2 instead, and appends an actor
+// for each of the last 16 such disks. Release 0.2.0 ignores that body.
+//
+// The optional body of a commit record is one of the following. Earlier releases ignore it.
+//
+// - u8 1, list(v term, v index): the first known entry of each term. Each checkpoint rewrites it.
+// - u8 2: the member has stopped because its committed entries conflict with a leader's.
+//
+// A store restored from a backup starts in state 0, and its list names only the member itself.
+//
+// On replay, the last hard state applies, and an entry replaces all entries from its index onwards.
+// The entries are discarded if their term at the checkpoint's index differs from the checkpoint's.
+// A member becomes a recovering non-voter if it lacks entries that the backend does not cover, or
+// has data but no hard state after the last WAL gap. Each checkpoint rewrites the hard state.
 #include "cp/engine/records.h"
 
 #include <algorithm>

@@ -1,3 +1,18 @@
+// The field lists in this file declare the layout of commands. The values of their enumerations are
+// part of the format. An entry holds up to 256 KiB of commands, or one larger command. A member
+// exits at a committed entry that it cannot decode.
+//
+// - Cluster version 2 adds kind 20, which holds Unix microseconds, and the compare target 5 (last
+//   change). It also puts the limits before the kind of a delete or transaction. The standard
+//   limits include 1.5 MiB per value and 128 operations.
+// - Before the first kind 20, a member behaves as release 0.1.0 does. It skips a malformed body of
+//   kinds 1 to 19, and a Redis command without limits has its old effects.
+// - A Redis command (kind 17) occurs only in an ordered transaction (kind 16).
+// - The leader issues kinds 10, 11 and 20 with a zero write ID. An internal command has an empty
+//   user, and a certificate's user has the auth revision 0.
+// - An auth secret is a libsodium password hash, or the 32-byte token key for action 0 (enable).
+// - A member change (kind 13) is only forwarded to the leader, which appends a configuration
+//   (cp/raft/config.cc) instead. That lists the last 1,000 removals in order.
 #include "cp/state/command.h"
 
 #include <algorithm>

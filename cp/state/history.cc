@@ -1,3 +1,21 @@
+// The layout of CP keys and their history (notation: core/util/coding.h).
+//
+// A `position` is a v revision (0 for none) and a v index within that revision. The changes to a
+// key form a skip list. A `head` holds the newest position, its v depth, and the positions of all
+// depths that are proper binary prefixes of it, lowest first.
+//
+//   "now": Live key                   v create revision, v version, v lease, head
+//   "gone": Deleted key               head
+//   "history": be64 revision, be64 index
+//                                     u8 3, u64 digest, u8 kind (1 put, 2 delete),
+//                                     position previous, position skip, b key,
+//                                     [put: v create revision, v version, v lease, rest value]
+//
+// A history digest is the XXH3-64 of the value from `kind` onwards, seeded with the previous
+// digest. The chain includes writes overwritten within a transaction. Older rows lack the first
+// nine bytes. Compaction at revision R keeps all changes from R onwards, and each key's last
+// earlier change if it is a put. Links can therefore dangle. A put after a delete at or below R
+// starts a new skip list.
 #include "cp/state/history.h"
 
 #include <cstring>

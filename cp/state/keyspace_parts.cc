@@ -1,3 +1,16 @@
+// The field lists in this file declare a keyspace change, a switch step, an orphan, a rule and
+// levels. Wall times are the leader's, in microseconds. A version summary is an AP cell
+// (ap/replica/cell.cc) without its value.
+//
+// A rule has all its fields from format 2. An orphan with a decimal increment needs cluster version
+// 2. Levels, action 9 (set), an empty prefix and table format 3 need cluster version 3. Only format
+// 3 lists the rule of the default keyspace.
+//
+// The step kinds are 0 report, 1 cut over to AP, 2 release CP rows, 3 import rows, 4 fence, 5 cut
+// over to CP, 6 abort, 7 counts and 8 orphans. During pre-copy, a report's vector is the literal
+// `makes ready`, and a changing digest shows progress. In kind 8, the deleted names are rows that
+// another member wrote later. Its report has a vector only for the first default store of an AP
+// cluster.
 #include "cp/state/keyspace_parts.h"
 
 #include <cstdint>

@@ -1,7 +1,23 @@
-// The rules of keyspaces as rows of Space::kMeta (docs/formats.md):
+// The rules of keyspaces as rows of Space::kMeta:
 //
 //   cp/keyspaces                   all that hold now
 //   cp/certificate/ PREFIX EPOCH   one whose epoch is over, with the proof of how that began
+//
+// The rows have this layout (notation: core/util/coding.h). keyspace_parts.cc declares a rule and
+// levels, and orphan_store.cc describes the rows of orphans.
+//
+//   "cp/keyspaces"                    table
+//   "cp/keyspace-progress"            u64 XXH3 of that table, and its first two lists with the
+//                                     empty entries that refused steps have added since.
+//                                     It applies only if the hash matches.
+//                                     Releases before 0.3.0 ignore it.
+//   "cp/certificate/", b prefix, be64 epoch
+//                                     The epoch's final rule, in format 2
+//
+//   table = u8 format (1 to 3), v last epoch,
+//           imports in progress: list(v attempt, actor, v batches, v rows),
+//           switches with excluded members: list(v epoch, v cutover revision, v orphan reports,
+//           v orphan rows, v next orphan number), list(rule, [format 3: levels])
 #include <algorithm>
 #include <utility>
 

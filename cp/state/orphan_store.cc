@@ -1,3 +1,22 @@
+// The layout of orphans in Space::kMeta (notation: core/util/coding.h). keyspace_parts.cc declares
+// an orphan.
+//
+//   "cp/outline/", be64 epoch, name   Version summary
+//   "cp/orphan/", be64 epoch, u8 needs manual merge, be64 number
+//                                     u8 row existed, orphan
+//   "cp/reported/", be64 member       Cluster version 3: the version vector of the first default
+//                                     store that the member's orphan report covers.
+//                                     The member's own actors have the sequence 2^55.
+//   "cp/orphan-ttl/", be64 epoch, key
+//                                     i64 deadline, u64 revision of the merge
+//   "cp/orphan-merged/", be64 epoch, key
+//                                     u64 revision at which an unfinished merge last changed the
+//                                     key
+//
+// An orphaned TTL is stored as the delete of a row. Its name is the expiry row of the key's
+// collection of type `e`, followed by a be64 deadline and u8 flags. Flag 1 means that the key had a
+// TTL. Flag 2 requires cluster version 3, and keeps the orphan listed if the key has changed. The
+// version summary of an expiry row is its whole cell.
 #include "cp/state/orphan_store.h"
 
 #include <algorithm>

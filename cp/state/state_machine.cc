@@ -1,3 +1,40 @@
+// The layout of the CP state (notation: core/util/coding.h). history.cc describes the keys, and
+// keyspaces_kept.cc the keyspaces.
+//
+//   "requests": "n", be64 number  Request ID
+//   "requests": "i", request ID   v number, write_id, v revision, v kind, v result, [kinds 4,
+//                                 6: u64 lease]
+//   "lease": be64 ID              u8 1, v TTL in seconds, v expiry on the lease clock, v generation
+//   "lease key": be64 ID, key     Empty
+//
+// The request kinds are 0 put, 1 delete, 2 transaction, 3 compaction, 4 grant, 5 revoke, 6
+// keep-alive, 9 alarm, 11 auth, 12 outcome query, 13 keyspace change and 255 cancelled by an
+// outcome query. The result is a delete count, a success flag or a TTL.
+//
+// These `meta` values start with a u8 format, which is 3 for `cp/state` and otherwise 1:
+//
+//   "cp/state"                        v applied index, v term, v revision, v compacted revision,
+//                                     v key count, u64 digest, v first and v next request number,
+//                                     b configuration, v lease clock, v last lease generation,
+//                                     u64 lease digest
+//   "cp/clock"                        i64 ms that convert a stored deadline to Unix time,
+//                                     v earliest and v latest Unix microseconds. Without this row,
+//                                     deadlines use the lease clock.
+//   "cp/alarms"                       list(u64 member, u8 type, u8 self-reported)
+//   "cp/auth"                         u8 enabled, v auth revision, b token key, u64 digest
+//   "cp/auth/u/", name                b password hash, v auth revision of the password,
+//                                     list(b role)
+//   "cp/auth/r/", name                list(b key, b end, u8 access)
+//   "cp/applied/", be64 node, be64 incarnation
+//                                     v last forgotten sequence, then runs of applied writes:
+//                                     list(v distance from the previous end, v length - 1)
+//   "cp/settled/", be64 number        write_id cancelled by an outcome query
+//   "cp/outcomes"                     u64 digest of the two preceding row types
+//   "cp/sweep"                        Compaction progress: v completed revision, v target revision,
+//                                     position
+//
+// `cp/state` commits atomically with its data. Its format 2 has list(u64 voter) instead of the
+// configuration, and format 1 ends after that list.
 #include "cp/state/state_machine.h"
 
 #include <algorithm>

@@ -1,3 +1,16 @@
+// The layout of a stream (notation: core/util/coding.h).
+//
+// A stream is a collection of type `x`. An ID is be64 milliseconds and be64 sequence. The elements
+// have these names and values:
+//
+//   "m"                               last ID, highest deleted ID, v length, v entries added
+//   "e", ID                           b field and b value, repeated
+//   "g", group                        last delivered ID, v entries read (2^64 - 1 if unknown),
+//                                     v pending entries
+//   "h", b group, "c", consumer       v time seen, v pending entries
+//   "h", b group, "p", ID             b consumer, v delivery time, v deliveries
+//   "h", b group, "q", b consumer, ID
+//                                     Empty
 #include "datatypes/stream/stream.h"
 
 #include <algorithm>

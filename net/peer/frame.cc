@@ -1,3 +1,17 @@
+// The payload of each kind of frame (notation: core/util/coding.h).
+//
+//   1 hello         See net/peer/peer_hello.cc.
+//   2 go, 3 refuse  i64 wall-clock time; a reason in printable ASCII
+//   4 ping, 5 pong  u64 sender's time in microseconds,
+//                   echoed by the pong; then i64 wall-clock time, unless the peer runs 0.1.0
+//   6 copy          Rows of u8 sub-database, b key, b value. An empty frame ends the copy.
+//   7 version       u8 newly active cluster version, sent before any frame that needs it
+//   8 lifecycle     A notice (node/lifecycle/lifecycle_formats.cc)
+//   16 CP, 17 AP    An engine message
+//   18 pub/sub      See net/pubsub/link.cc. It needs cluster version 3.
+//
+// Errors close the connection. Only hello and refuse may carry another cluster ID. A TLS mismatch
+// is refused in plaintext.
 #include "net/peer/frame.h"
 
 #include <algorithm>

@@ -1,3 +1,18 @@
+// The layout of a hello (notation: core/util/coding.h).
+//
+//   hello = u32 format 1, u8 knock (asks the peer to dial back), u8 mode, u64 cluster ID,
+//           u64 token hash, u64 sender's member ID, u64 dialled member ID (0 in a reply),
+//           u64 node ID, b name, sorted initial members: list(b name, b address),
+//           list(b client URL), u8 flags (1 existing cluster, 2 request members,
+//           4 also request an AP backend copy), b sender's address, requested members: list(u64 ID,
+//           b name, b address), b initial witness name (or empty), u64 current witness ID (or 0),
+//           u8 supported cluster version, u8 active cluster version, i64 wall-clock time,
+//           b sender's peer URLs, b lifecycle greeting
+//
+// New hello fields are only appended. An older hello may end before the flags, the witness, the
+// versions, the URLs or the greeting. A member's address, here and in stored membership, is
+// `HOST:PORT`. Cluster version 2 also allows a sorted, comma-separated list of URLs
+// (`core/util/url.h`).
 #include "net/peer/peer_hello.h"
 
 #include <algorithm>

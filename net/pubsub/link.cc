@@ -1,3 +1,14 @@
+// The layout of pub/sub frames (notation: core/util/coding.h).
+//
+//   messages        = u8 0, v position, (b channel, b payload)...
+//   update          = u8 1, v position, u8 ready,
+//                     (u8 kind (0 channel, 1 pattern, 2 Sentinel client), b name, v subscribers)...
+//   acknowledgement = u8 2, v highest position received, v position of the last update received
+//
+// The position starts at 0 on each connection. Each frame adds 1 and the size of the fields after
+// the position. A receiver ignores a frame whose position is not new, but acknowledges it. A sender
+// requests a missing acknowledgement with its last position and no messages. It repeats only
+// updates.
 #include "net/pubsub/link.h"
 
 #include <utility>

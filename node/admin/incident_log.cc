@@ -1,3 +1,20 @@
+// `incident.jsonl` holds one JSON object per line, with times in microseconds. It rotates to
+// `incident.jsonl.before` at half of `--record-bytes`. A crash can tear the last line of a run.
+//
+//   {"v":2,"incident":"n1","mode":"cp","members":["n1","n2","n3"]}
+//   {"at":1797916778378083,"took":20076,"op":"put","key":"k1","outcome":"ok"}
+//   {"at":1797916792947478,"member":"n2","heard":false}
+//   {"at":1797916799120331,"member":"n2","removed":true}
+//   {"left_out":12}
+//
+// These lines are a header, a request, a reachability change, a membership change and a count of
+// dropped lines. A header follows each start, and each rotation with `"goes_on":true`. `op` is
+// `get`, `put`, `del`, `add` (increment), `expire` or `if` (conditional write). A transaction has
+// one line per key.
+//
+// Version 2 adds `removed`, `expire` and these optional request fields: `range_end`, `reason`,
+// `error` (a data command failed) and `command`. In `command`, element names are hashed and values
+// are placeholders. Keys, scores, TTLs and the operands of bounded, max and min counters are kept.
 #include "node/admin/incident_log.h"
 
 #include <algorithm>

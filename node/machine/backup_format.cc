@@ -1,3 +1,16 @@
+// The layout of a backup (notation: core/util/coding.h). A field list below declares the manifest,
+// which holds the founding mode and the wall time in microseconds.
+//
+//   file     = header, b manifest, stores in manifest order, u8 2,
+//              zeros to a multiple of 512 bytes, SHA-256 of all preceding bytes
+//   header   = "capstanB", u32 version 2 or 3, u64 cluster ID, u64 Raft term, u64 applied index,
+//              u64 revision of the default store, u64 XXH3-64 of the preceding bytes
+//   store    = u8 3, rows, each: u8 1, u8 sub-database, b key, b value
+//
+// Store 0 holds all CP keys. An AP store's ID is its epoch, which is 1 for the default store. Rows
+// are those of the LMDB backend, sorted within each sub-database.
+//
+// Version 1 has only the rows of store 0, without the manifest and the `u8 3`.
 #include "node/machine/backup_format.h"
 
 #include <algorithm>

@@ -18,7 +18,8 @@ constexpr std::size_t kRestoreBatchBytes = std::size_t{8} << 20;
 // Real node IDs are odd, so no member takes itself for the founder and bootstraps Raft again.
 constexpr NodeId kRestoredLogFounder{2};
 
-// The configured members, provisional writes, WAL gap and partition intervals (docs/formats.md).
+// The configured members, provisional writes, WAL gap and partition intervals
+// (ap/replica/saved_state.cc).
 bool describes_old_members(const Change& row) {
   return row.space == Space::kMeta && (row.key == "ap.f" || row.key == "ap.p" ||
                                        row.key == ap::kGapName || row.key.starts_with("ap.e"));

@@ -1,3 +1,17 @@
+// The layout of an etcd snapshot (notation: core/util/coding.h).
+//
+// An etcd snapshot is a bbolt file followed by its SHA-256. A `revision` is a be64 revision, `_`
+// and a be64 index. The messages are in `net/schema/etcd_storage.proto`.
+//
+//   "key": revision, then "t" for a delete
+//                                     "Version"; an empty value only raises the revision
+//   "meta": "scheduledCompactRev", "finishedCompactRev"
+//                                     revision; the higher one applies
+//   "lease": be64 ID                  "Lease"
+//   "auth": "authEnabled", "authRevision"
+//                                     u8, be64
+//   "authUsers", "authRoles": Name    "User", "Role"
+//   "capstan": be64 number            Up to 64 KiB of a backup, without the values that "key" holds
 #include "node/server/etcd_records.h"
 
 #include <algorithm>

@@ -11,7 +11,7 @@
 namespace capstan::node {
 namespace {
 
-// The rows of Space::kMeta that an export needs (docs/formats.md).
+// The rows of Space::kMeta that an export needs (cp/state/state_machine.cc).
 bool is_exported_meta_row(ByteView key) {
   return key == cp::StateMachine::kStateKey || key == "cp/keyspaces" || key.starts_with("cp/auth");
 }

@@ -1,3 +1,9 @@
+// The layout of the files `access`, `lifecycle` and `switched` (notation: core/util/coding.h).
+//
+//   u8 1, u64 XXH3-64 of the content seeded with the node ID, b content
+//
+// The content of `switched` is empty. That of `access` is empty while a CP member that lost its
+// data has not confirmed its users and roles.
 #include "node/server/state_file.h"
 
 #include "core/util/coding.h"

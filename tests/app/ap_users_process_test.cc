@@ -102,7 +102,7 @@ TEST_CASE("AP auth: where users are kept no client comes, not even root") {
   if (!installed("/usr/bin/curl")) return;
   const TestCluster cluster(Mode::kAp, 1);
   REQUIRE(cluster.run({"user", "add", "alice:apw"}).exit == 0);
-  // ff ff 00 01 75, as docs/formats.md has it.
+  // ff ff 00 01 75, as ap/engine/auth.cc has it.
   const std::string key = R"("key":"//8AAXU=")";
   for (const std::string& ask :
        {"range -d '{" + key + "}'", "put -d '{" + key + ",\"value\":\"\"}'",

@@ -9,7 +9,7 @@
 namespace capstan::cp {
 namespace {
 
-// Release 0.1.0 stored these numbers in the rows of request IDs (docs/formats.md).
+// Release 0.1.0 stored these numbers in the rows of request IDs (cp/state/state_machine.cc).
 TEST_CASE("command: each type keeps its stored index") {
   const std::vector<std::pair<CommandBody, std::size_t>> stored{{PutView{}, 0},
                                                                 {DeleteRangeRequest{}, 1},
