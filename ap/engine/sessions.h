@@ -32,7 +32,7 @@ struct Token {
   Revision cp_revision = {};                 // of the CP keys; only at the level `session`
   friend bool operator==(const Token&, const Token&) = default;
 };
-// As clients hold it (docs/formats.md), and back; nullopt: this is none.
+// As clients hold it (sessions.cc), and back; nullopt: this is none.
 std::string token_text(const Token& token);
 std::optional<Token> read_token(const std::string& text);
 Reply no_token();

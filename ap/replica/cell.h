@@ -1,4 +1,4 @@
-// A cell: what this node holds under one name, as stored in Space::kCell (docs/formats.md).
+// A cell: what this node holds under one name, as stored in Space::kCell (see cell.cc).
 //
 // crdt/cell.h defines the replicated parts and their merge. Clients see text_of().
 //

@@ -1,4 +1,4 @@
-// What this path writes to the log (docs/formats.md): a small head that says what the
+// What this path writes to the log (see log_record.cc): a small head that says what the
 // record is, then for a delta or slice its packed bytes, the same that went over the wire.
 #pragma once
 

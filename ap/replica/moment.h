@@ -15,7 +15,7 @@
 
 namespace capstan::ap {
 
-// docs/formats.md has the format. The fields after Moment::content need cluster version 2.
+// moment.cc has the format. The fields after Moment::content need cluster version 2.
 std::string encode_moment(const Moment& moment);
 Moment decode_moment(ByteView bytes);
 

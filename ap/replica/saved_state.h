@@ -1,4 +1,4 @@
-// What a replica knows, as each checkpoint keeps it beside the cells (docs/formats.md).
+// What a replica knows, as each checkpoint keeps it beside the cells (see saved_state.cc).
 #pragma once
 
 #include <array>

@@ -1,5 +1,5 @@
 // What AP nodes say to each other. Values only; net/peer/codec_ap.h turns them into bytes, ap/wire/packed.h
-// lays out the big ones, and docs/formats.md has every byte.
+// lays out the big ones, and ap/wire/packed.cc describes the layout.
 //
 //     writer ── Delta ──────────────────► every peer     each own batch once, in order
 //            ── Relayed ─► relay ── Relayed ─► its part  the same in a large group

@@ -1,5 +1,5 @@
 // Who a disk is: one small file in the data directory that binds it to a mode, a cluster, a member
-// (its name and id) and a node id, and counts starts. docs/formats.md has its bytes.
+// (its name and id) and a node id, and counts starts. identity.cc has its bytes.
 //
 // A disk that speaks with another's name could vote twice, or number two writes alike; so
 // everything that does not match is refused with a sentence, before anything is written.

@@ -1,6 +1,6 @@
 // One sorted run: records in key order, packed into page-sized values of the LMDB database `runs`.
 // Keys and records have the same form as in a tree (core/storage/lmdb_records.h). The layout is in
-// docs/formats.md. Functions that return an int return an LMDB error code, or kBadBlock.
+// sorted_run.cc. Functions that return an int return an LMDB error code, or kBadBlock.
 #pragma once
 
 #include <cstddef>

@@ -1,4 +1,4 @@
-// The write-ahead log: one per node, for both engines. docs/formats.md has every byte.
+// The write-ahead log: one per node, for both engines. wal_format.cc has every byte.
 //
 //   segment   fixed size, zero-filled before use, recycled after; named by sequence
 //   group     what one append() wrote: one pwritev and one sync. Its checksum is salted with the

@@ -1,4 +1,4 @@
-// Every byte of the log, and nothing else: no files here. docs/formats.md draws it.
+// Every byte of the log, and nothing else: no files here. wal_format.cc draws it.
 #pragma once
 
 #include <cstdint>

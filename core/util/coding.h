@@ -1,8 +1,21 @@
 // Little-endian integers, LEB128 varints and length-prefixed bytes: the one encoding of everything
-// we write to disk inside a record, and of the packed fields between nodes (docs/formats.md).
+// we write to disk inside a record, and of the packed fields between nodes.
 //
 // A Reader never reads past its end and never trusts a length: the first bad byte makes it fail for
 // good, every later read gives zero or empty, and the caller asks ok() once at the end.
+//
+// Comments that describe a layout list its fields in order, without padding. A stored row appears
+// as `"sub-database": key`, followed by its value. docs/formats.md has an index of the layouts.
+//
+//   u8 to u128, i64  Little-endian integer
+//   be64             Big-endian 64-bit integer
+//   v, s             Unsigned LEB128 varint, zigzag varint
+//   b                A v length, then that many bytes
+//   rest             All remaining bytes
+//   list(x)          A v count, then that many x
+//   [x]              A field that is present only under the stated condition
+//   actor            u64 node ID, v incarnation
+//   write_id         actor, v sequence number
 #pragma once
 
 #include <bit>

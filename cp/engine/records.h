@@ -6,7 +6,7 @@
 //   kCommit     "(term, index) is committed": what a node must know again though it is cut off
 //               Its optional body lists the terms up to there, or says that the member has stopped.
 //
-// Replay keeps the last hard state and, of the entries, what docs/formats.md leaves: a
+// Replay keeps the last hard state and, of the entries, what records.cc leaves: a
 // lower index than the last drops the old suffix, a mark drops everything.
 #pragma once
 

@@ -1,4 +1,4 @@
-// Keyspaces as bytes: commands about them, and what the table keeps (docs/formats.md).
+// Keyspaces as bytes: commands about them, and what the table keeps (see keyspace_parts.cc).
 #pragma once
 
 #include "core/api/keyspace.h"

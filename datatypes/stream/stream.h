@@ -1,4 +1,4 @@
-// The entries of one Redis stream, as rows of a collection (docs/formats.md).
+// The entries of one Redis stream, as rows of a collection (see stream.cc).
 //
 // A range costs one seek and its entries. The object is valid during one command.
 //

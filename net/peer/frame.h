@@ -1,4 +1,4 @@
-// What travels between nodes: frames. docs/formats.md has every byte.
+// What travels between nodes: frames. frame.cc describes their payloads.
 //
 //    0  4  magic "CAPF"          20  4  header check: low half of XXH3-64 of bytes 0..19
 //    4  1  version, 1            24  8  checksum: XXH3-64 of the payload,

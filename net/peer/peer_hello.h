@@ -3,7 +3,7 @@
 // A hello is the same in both directions. Each side compares the other's with its own; what does
 // not fit is said as one sentence that names both nodes, what each was told, and the way out. The
 // payload is coding.h's encoding and not Cap'n Proto, because it must be readable between versions:
-// fields are only ever added at the end (docs/formats.md).
+// fields are only ever added at the end (see peer_hello.cc).
 #pragma once
 
 #include <cstdint>

@@ -1,4 +1,4 @@
-// The pub/sub protocol on one connection to one peer. docs/formats.md describes the frames.
+// The pub/sub protocol on one connection to one peer. link.cc describes the frames.
 //
 // The connection may lose, duplicate and reorder frames. Both ends start a new Link with each
 // connection. No I/O and no clock.

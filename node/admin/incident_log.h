@@ -1,6 +1,6 @@
 // What clients ask of this node and how it ends, and which members it hears: a file for
 // `capstan replay`, which asks the same of the other mode. Keys are in it, values are not
-// (node/admin/command_redaction.h). Its format is in docs/formats.md.
+// (node/admin/command_redaction.h). Its format is in incident_log.cc.
 //
 // A thread of its own writes, so that a disk that hangs stops nobody; what it cannot take in time
 // is left out, and said to be. Of more than half of `bytes_max` the file becomes FILE.before, in

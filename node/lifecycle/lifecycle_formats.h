@@ -1,4 +1,4 @@
-// The values that a node's lifecycle stores and sends. docs/formats.md describes their bytes.
+// The values that a node's lifecycle stores and sends. lifecycle_formats.cc declares their bytes.
 //
 // A decoder ignores bytes after the last field, so that a later release can append fields.
 #pragma once

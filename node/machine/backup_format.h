@@ -1,4 +1,4 @@
-// Encodes and decodes backups as streams, without I/O. docs/backup.md specifies the format.
+// Encodes and decodes backups as streams, without I/O. backup_format.cc specifies the format.
 //
 // The trailing SHA-256 is not handled here: net::BackupCall adds it and BackupVerifier checks it.
 #pragma once

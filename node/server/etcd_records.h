@@ -1,4 +1,4 @@
-// Converts between the buckets of etcd's database and Capstan's types. See docs/migration.md.
+// Converts between the buckets of etcd's database and Capstan's types. See etcd_records.cc.
 #pragma once
 
 #include <cstdint>
