@@ -1,6 +1,6 @@
 #!/bin/sh
-# Installs the missing Debian packages of the lists in tools/packages/. For `test`, `apps` and
-# `lint`, it also downloads tools into build/. It uses the network only if something is missing.
+# Installs the missing Debian packages of the lists in tools/packages/. Some lists also download
+# tools into build/. The script uses the network only if something is missing.
 #
 #   tools/packages.sh LIST...
 set -eu
@@ -73,11 +73,11 @@ unpack() ( # DIRECTORY PACKAGE PROGRAM
 )
 
 # Runs FETCH in an empty directory, which becomes DIRECTORY only if FETCH succeeds.
-download() ( # DIRECTORY FETCH
+download() ( # DIRECTORY FETCH [ARGUMENT]
   [ -e "$1" ] && return
   echo "downloading $1"
   exec >>"$log" 2>&1 9>&-
-  rm -rf "$1.partial" && mkdir -p "$1.partial/scratch" && (cd "$1.partial" && "$2") &&
+  rm -rf "$1.partial" && mkdir -p "$1.partial/scratch" && (cd "$1.partial" && shift && "$@") &&
     rm -rf "$1.partial/scratch" && mv "$1.partial" "$1"
 )
 
@@ -92,13 +92,13 @@ unpack_archives() {
   for archive in scratch/archives/*.deb; do dpkg -x "$archive" . || return; done
 }
 
-# Debian 13 has etcd 3.5. Its packages come from the mirror of the installed release.
-fetch_etcd35() {
+# Unpacks the etcd of another Debian release, from the mirror of the installed release.
+fetch_etcd() { # SUITE
   release=$(sed -n 's/^VERSION_CODENAME=//p' /etc/os-release)
   # shellcheck disable=SC2016 # the format belongs to apt-get
   mirror=$(apt-get indextargets --no-release-info --format '$(RELEASE) $(REPO_URI)' |
     sed -En "s/^($release|stable|oldstable) //p" | head -n 1)
-  echo "deb [signed-by=/usr/share/keyrings/debian-archive-keyring.gpg] $mirror trixie main" \
+  echo "deb [signed-by=/usr/share/keyrings/debian-archive-keyring.gpg] $mirror $1 main" \
     >scratch/sources.list
   set -- -o "Dir::Etc::SourceList=$PWD/scratch/sources.list" -o Dir::Etc::SourceParts=/dev/null
   private apt-get "$@" update && private apt-get "$@" download etcd-server etcd-client &&
@@ -119,6 +119,12 @@ fetch_kubernetes() {
     --prefix "$PWD/scratch/env" --override-channels -c conda-forge --no-deps \
     kubernetes-server=1.34 &&
     cp scratch/env/bin/kube-apiserver . && ./kube-apiserver --version
+}
+
+# The programs find their libraries by a relative path, so the environment can move.
+fetch_conda() { # PACKAGE
+  HOME=$PWD/scratch micromamba create -y --root-prefix "$PWD/scratch/root" --prefix "$PWD/usr" \
+    --override-channels -c conda-forge "$1" && "usr/bin/$1" --version
 }
 
 unavailable() { echo "cannot download $1, so the tests that need it will be skipped; see $log"; }
@@ -144,7 +150,7 @@ for list; do
       ;;
     apps)
       install_npm_modules tests/apps/redis build/redis-apps || unavailable 'the Redis libraries'
-      download build/etcd35 fetch_etcd35 || unavailable 'etcd 3.5 from Debian 13'
+      download build/etcd35 fetch_etcd trixie || unavailable 'etcd 3.5 from Debian 13'
       download build/patroni fetch_patroni || unavailable 'Patroni and PostgreSQL'
       if [ -e build/kubernetes ] || command -v micromamba >/dev/null; then
         download build/kubernetes fetch_kubernetes || unavailable kube-apiserver
@@ -153,6 +159,14 @@ for list; do
         echo "micromamba is a single program. Follow \"Micromamba Installation\" in the Mamba"
         echo "manual, or unpack bin/micromamba from conda-forge's package of that name."
       fi
+      ;;
+    bench)
+      download build/peers/etcd fetch_etcd sid || download build/peers/etcd fetch_etcd trixie ||
+        echo "cannot download etcd, so the benchmarks will look on PATH; see $log"
+      for server in redis-server valkey-server; do
+        download "build/peers/$server" fetch_conda "$server" ||
+          echo "cannot download $server with micromamba, so the benchmarks will look on PATH"
+      done
       ;;
     lint)
       install_npm_modules tools/lint build/lint || { echo "npm ci failed; see $log" && exit 2; }

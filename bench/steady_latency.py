@@ -1,0 +1,185 @@
+#!/usr/bin/python3
+"""Measures the latency of puts at a fixed rate, while three nodes do their background work.
+
+One node, the leader if there is one, receives gRPC puts of random keys. It also serves a backup
+halfway through the run. CP and etcd retain the history of a tenth of the run. A peak rate is
+measured on a separate cluster, at 16 x 64 over the same keys.
+
+A probe on each core sleeps and records how late it wakes. With real-time priority, which needs
+root, it sees only stalls of the host and the kernel. Otherwise it also waits for other processes.
+The times of the slowest puts and of the stalls go to stderr.
+"""
+
+import argparse
+import contextlib
+import os
+import subprocess
+import sys
+import time
+from collections.abc import Callable, Sequence
+from concurrent.futures import ProcessPoolExecutor
+
+from clusters import Node, cluster, generate, metrics, prefer_downloaded_peers, require
+from servers import HOST
+from tables import Json, number, table
+
+SYSTEMS = {"cp": "CP", "ap": "AP", "etcd": "etcd"}
+KEYS, PEAK_SECONDS, WARMUP_SECONDS = 1_000_000, 20, 1
+PROBE_SECONDS, STALL_MS = 0.005, 50
+LOOP_MAX = "capstan_loop_iteration_max_seconds"
+
+
+def probe(core: int, begin: float, seconds: int) -> dict[int, float]:
+    """Returns the longest delay of a wake-up in each second, in ms."""
+    os.sched_setaffinity(0, {core})
+    with contextlib.suppress(PermissionError):
+        os.sched_setscheduler(0, os.SCHED_FIFO, os.sched_param(1))
+    time.sleep(max(0, begin - time.monotonic()))
+    delays: dict[int, float] = {}
+    before = time.monotonic()
+    while (second := int(before - begin)) < seconds:
+        time.sleep(PROBE_SECONDS)
+        now = time.monotonic()
+        delays[second] = max(delays.get(second, 0), 1000 * (now - before - PROBE_SECONDS))
+        before = now
+    return delays
+
+
+def back_up(system: str, program: str, node: Node) -> Json:
+    file = node.directory.with_name("backup")
+    command = ["etcdctl", "snapshot", "save"] if system == "etcd" else [program, "backup"]
+    began = time.monotonic()
+    done = subprocess.run([*command, str(file), f"--endpoints={HOST}:{node.port}"],
+                          capture_output=True, text=True)
+    if done.returncode != 0:
+        sys.exit(f"the backup of {system} failed: {done.stderr}")
+    return {"backup_seconds": time.monotonic() - began, "backup_bytes": file.stat().st_size}
+
+
+def merged_runs(node: Node) -> int:
+    """Stops the node, and counts the sorted runs that have left its manifest (docs/formats.md)."""
+    node.process.kill()
+    node.process.wait()
+    backend = max(node.directory.rglob("base.lmdb"), key=lambda path: path.stat().st_size)
+    dump = subprocess.check_output(["mdb_dump", "-n", backend], text=True).split()
+    if b"manifest".hex() not in dump:
+        return 0
+    checksum_bytes, first_id, fields_per_run = 8, 2, 7
+    varints, value, shift = [], 0, 0
+    for byte in bytes.fromhex(dump[dump.index(b"manifest".hex()) + 1])[checksum_bytes:]:
+        value, shift = value | (byte & 127) << shift, shift + 7
+        if byte < 128:
+            varints.append(value)
+            value = shift = 0
+    next_id, *fields = varints
+    assert len(fields) % fields_per_run == 0, "the manifest has an unknown format"
+    return next_id - first_id - len(fields) // fields_per_run
+
+
+def background_work(system: str, nodes: Sequence[Node]) -> Json:
+    seen = [metrics(node.port) for node in nodes]
+    if system == "etcd":
+        return {"compacted": seen[0]["etcd_debugging_mvcc_compact_revision"]}
+    return {"loop_ms": 1000 * max(each[LOOP_MAX] for each in seen),
+            "checkpoints": seen[0]["capstan_checkpoint_duration_seconds_count"],
+            "compacted": seen[0]["capstan_compacted_revision"] if system == "cp" else None,
+            "merged_runs": merged_runs(nodes[0])}
+
+
+def print_worst(title: str, by_second: dict[int, float]) -> None:
+    worst = sorted(by_second, key=by_second.__getitem__)[-10:]
+    print(f"  {title}:", ", ".join(f"{by_second[at]:.0f} ms at {at} s" for at in sorted(worst)),
+          file=sys.stderr)
+
+
+def half_peak(system: str, program: str, seconds: int, keys: int) -> int:
+    with cluster(system, program) as nodes:
+        peak = generate(program, nodes[0].port, "--clients=16", "--inflight=64", f"--keys={keys}",
+                        f"--duration={min(seconds, PEAK_SECONDS)}s")[-1]
+    return max(1, int(peak["per_second"] / 2))
+
+
+def run(system: str, program: str, seconds: int, keys: int, rate: int) -> Json:
+    print(f"{system}: {rate:,} puts/s for {seconds} s", file=sys.stderr)
+    flags = [] if system == "ap" else ["--auto-compaction-mode=periodic",
+                                       f"--auto-compaction-retention={max(1, seconds // 10)}s"]
+    cores = os.sched_getaffinity(0)
+    with cluster(system, program, flags) as nodes, ProcessPoolExecutor(len(cores) + 1) as pool:
+        if system != "etcd":
+            longest = max(metrics(node.port)[LOOP_MAX] for node in nodes)
+            print(f"  longest iteration before the load: {1000 * longest:.0f} ms", file=sys.stderr)
+        load = pool.submit(generate, program, nodes[0].port, "--clients=16", "--inflight=64",
+                           f"--keys={keys}", f"--rate={rate}", f"--duration={seconds}s",
+                           f"--warmup={WARMUP_SECONDS}s", "--every=1s")
+        begin = time.monotonic() + WARMUP_SECONDS
+        probes = [pool.submit(probe, core, begin, seconds) for core in cores]
+        time.sleep(WARMUP_SECONDS + seconds / 2)
+        backup = back_up(system, program, nodes[0])
+        *parts, result = load.result()
+        delays = {at: max(each.result().get(at, 0) for each in probes) for at in range(seconds)}
+        work = background_work(system, nodes)
+    print_worst("slowest puts", {int(x["from"]): x["latency"]["max_us"] / 1000 for x in parts})
+    print_worst("host stalls", delays)
+    return {**result, **backup, **work, "system": system, "parts": parts,
+            "probe_ms": list(delays.values())}
+
+
+def measure(program: str, systems: Sequence[str], seconds: int, rate: str,
+            keys: int = KEYS) -> Json:
+    if rate == "etcd":
+        rate = str(half_peak("etcd", program, seconds, keys))
+    return {"runs": [run(system, program, seconds, keys,
+                         half_peak(system, program, seconds, keys) if rate == "own" else int(rate))
+                     for system in systems]}
+
+
+def render(results: Json) -> str:
+    def counts(run: Json, *fields: str) -> str:
+        return " / ".join("-" if run.get(x) is None else f"{run[x]:,.0f}" for x in fields)
+
+    def latencies(run: Json, *quantiles: str) -> str:
+        return " / ".join(number(run["latency"][f"{x}_us"] / 1000) for x in quantiles)
+
+    rows: dict[str, Callable[[Json], str]] = {
+        "Puts/s offered": lambda x: counts(x, "rate"),
+        "p50 / p99 ms": lambda x: latencies(x, "p50", "p99"),
+        "p99.9 / max ms": lambda x: latencies(x, "p999", "max"),
+        "Unsent / failed / unknown": lambda x: counts(x, "never_sent", "failed", "unknown"),
+        "Longest loop iteration, ms": lambda x: counts(x, "loop_ms"),
+        f"Host stalls over {STALL_MS} ms / max ms":
+            lambda x: f"{sum(ms > STALL_MS for ms in x['probe_ms'])} / {max(x['probe_ms']):.0f}",
+        "Checkpoints / runs merged": lambda x: counts(x, "checkpoints", "merged_runs"),
+        "Revisions compacted": lambda x: counts(x, "compacted"),
+        "Backup MiB / s": lambda x: f"{x['backup_bytes'] / 2**20:,.0f} / {x['backup_seconds']:.1f}",
+    }
+    runs = results["runs"]
+    return table([f"One run of {runs[0]['seconds']:.0f} s", *(SYSTEMS[x["system"]] for x in runs)],
+                 ([label, *map(cell, runs)] for label, cell in rows.items()))
+
+
+def main() -> None:
+    parser = argparse.ArgumentParser(description=__doc__,
+                                     formatter_class=argparse.RawDescriptionHelpFormatter)
+    parser.add_argument("program", nargs="?", default="build/capstan")
+    parser.add_argument("--seconds", type=int, default=600, help="for each system")
+    parser.add_argument("--systems", default="cp,ap,etcd")
+    parser.add_argument("--rate", default="etcd", metavar="N|etcd|own",
+                        help="puts/s, half of etcd's peak (default), or half of each system's own")
+    parser.add_argument("--keys", type=int, default=KEYS)
+    options = parser.parse_args()
+    systems, rate = options.systems.split(","), options.rate
+    if not set(systems) <= set(SYSTEMS):
+        parser.error("--systems accepts cp, ap and etcd, separated by commas")
+    if rate not in ("etcd", "own") and not (rate.isdecimal() and int(rate) > 0):
+        parser.error("--rate accepts a positive number, etcd or own")
+    if min(options.seconds, options.keys) < 1:
+        parser.error("--seconds and --keys must be positive")
+    prefer_downloaded_peers()
+    require(options.program, "mdb_dump")
+    if "etcd" in (*systems, rate):
+        require("etcd", "etcdctl")
+    print(render(measure(options.program, systems, options.seconds, rate, options.keys)))
+
+
+if __name__ == "__main__":
+    main()
