@@ -22,6 +22,7 @@ from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass, field
 
 from servers import Client, Refused, running
+from tables import Json, table
 
 SERVERS = ["redis", "cp", "ap"]
 BATCH = 1000  # elements per command while loading
@@ -191,7 +192,7 @@ def with_ratio(before: float, after: float) -> str:
     return f"{before * 1e6:,.0f} / {after * 1e6:,.0f} ({after / before:.1f}x)"
 
 
-def main() -> int:
+def read_options(arguments: Sequence[str]) -> argparse.Namespace:
     parser = argparse.ArgumentParser(description=__doc__,
                                      formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("program", nargs="?", default="build/capstan")
@@ -201,18 +202,68 @@ def main() -> int:
                         help="elements for the commands that visit them all")
     parser.add_argument("--jobs", type=int, default=20_000, help="jobs per queue")
     parser.add_argument("--watch", type=float, default=4, help="seconds of PINGs after a removal")
-    options = parser.parse_args()
+    options = parser.parse_args(arguments)
     if not 2 <= options.small < options.large or options.jobs < 1:
         parser.error("--small must be at least 2 and below --large, and --jobs must be positive")
     if options.linear < 2 or options.linear in (options.small, options.large):
         parser.error("--linear must be at least 2, and differ from --small and --large")
+    return options
 
+
+def measure_servers(options: argparse.Namespace) -> list[Results]:
     results = []
     for server in SERVERS:
         print(f"measuring {server}", file=sys.stderr)
         with running(server, options.program, synced=False) as node:
             results.append(measure(node.port, options))
+    return results
 
+
+def reply_differences(results: Sequence[Results]) -> list[str]:
+    return [f"{server}: {template}: {reply!r}, but Redis: {results[0].replies[template]!r}"
+            for server, each in zip(SERVERS, results)
+            for template, reply in each.replies.items() if reply != results[0].replies[template]]
+
+
+def measure_section(program: str, smoke: bool) -> Json:
+    brief = ["--large=3000", "--linear=2000", "--jobs=10", "--watch=0.1"]
+    options = read_options([program, *(brief if smoke else [])])
+    results = measure_servers(options)
+    if differences := reply_differences(results):
+        sys.exit("\n".join(differences))
+    return {"options": vars(options),
+            **{kind: [getattr(each, kind) for each in results]
+               for kind in ("latencies", "pauses", "queues")}}
+
+
+def render(results: Json) -> str:
+    """Shows a sample of the commands, and the worst of them all."""
+    def summary(title: str, columns: list[Json], samples: list[str], scale: float,
+                badness: Callable[[Sequence[float]], float], worst_label: str) -> str:
+        def cell(column: Json, template: str) -> str:
+            return " / ".join(f"{scale * x:,.{int(scale * x < 10)}f}"
+                              for x in column.get(template, ())) or "refused"
+
+        def worst(column: Json) -> str:
+            template = max(column, key=lambda each: badness(column[each]))
+            return f"{cell(column, template)} `{template.split()[0]}`"
+
+        templates = {template.split()[0]: template for template in columns[0]}
+        rows = [[f"`{name}`", *(cell(x, templates[name]) for x in columns)] for name in samples]
+        return table([title, "Redis", "CP", "AP"], [*rows, [worst_label, *map(worst, columns)]])
+
+    sizes = results["options"]
+    linear = [{x: column[x] for x in LINEAR if x in column} for column in results["pauses"]]
+    return "\n\n".join([
+        summary(f"µs at {sizes['small']:,} / {sizes['large']:,} elements", results["latencies"],
+                ["ZRANK", "SPOP"], 1e6, lambda x: x[1] / x[0], "Largest growth"),
+        summary(f"ms at {sizes['linear']:,}: command / longest `PING`", linear,
+                ["RENAME", "ZUNIONSTORE"], 1e3, lambda x: x[1], "Longest `PING`")])
+
+
+def main() -> int:
+    options = read_options(sys.argv[1:])
+    results = measure_servers(options)
     print_table(f"Microseconds at {options.small:,} / {options.large:,} elements",
                 DETERMINISTIC + OTHERS, [each.latencies for each in results], with_ratio)
     print_table(f"PINGs per job, first / last tenth of {options.jobs:,}", list(QUEUES),
@@ -223,10 +274,7 @@ def main() -> int:
                     [each.pauses for each in results],
                     lambda command, ping: f"{command * 1e3:,.1f} / {ping * 1e3:,.1f}")
 
-    differences = [f"{server}: {template}: {reply!r}, but Redis: {results[0].replies[template]!r}"
-                   for server, each in zip(SERVERS, results)
-                   for template, reply in each.replies.items()
-                   if reply != results[0].replies[template]]
+    differences = reply_differences(results)
     for difference in differences:
         print(difference, file=sys.stderr)
     return 1 if differences else 0

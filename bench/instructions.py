@@ -23,6 +23,7 @@ from dataclasses import asdict, dataclass
 from pathlib import Path
 
 from servers import HOST, Client, Server, running
+from tables import Json, table
 
 CONNECTIONS, PIPELINE, KEYS, VALUE = 8, 32, 10_000, "x" * 256
 WINDOWS, ROUNDS_PER_WINDOW, SECONDS_PER_WINDOW = 3, 40, 3
@@ -181,6 +182,18 @@ def measure(bench: Bench, names: Sequence[str]) -> None:
             reference = f"{redis:,} | {cost.instructions / redis:.2f}"
         print(f"| {name} | {cost.instructions:,} | {cost.allocations:.1f} | {reference} |",
               flush=True)
+
+
+def measure_section(program: str, smoke: bool) -> Json:
+    with tempfile.TemporaryDirectory() as directory:
+        bench = Bench(program, Path(directory))
+        return {name: {kind: bench.command(name, kind).instructions for kind in ("ap", "redis")}
+                for name in (["GET"] if smoke else COMMANDS)}
+
+
+def render(results: Json) -> str:
+    return table(["Instructions", *(f"`{name}`" for name in results)],
+                 [["AP / Redis", *(f"{x['ap'] / x['redis']:.2f}" for x in results.values())]])
 
 
 def has_regressed(cost: Cost, recorded: Cost) -> bool:
