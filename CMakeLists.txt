@@ -17,7 +17,13 @@ find_package(CapnProto REQUIRED)
 find_program(PROTOC protoc REQUIRED)
 pkg_check_modules(PROTOBUF REQUIRED IMPORTED_TARGET protobuf)
 pkg_check_modules(UV REQUIRED IMPORTED_TARGET libuv)
-pkg_check_modules(LMDB REQUIRED IMPORTED_TARGET lmdb)
+pkg_check_modules(LMDB REQUIRED lmdb)
+# See core/storage/lmdb_pacing.h.
+find_library(LMDB_ARCHIVE liblmdb.a HINTS ${LMDB_LIBRARY_DIRS} REQUIRED)
+add_library(capstan_lmdb INTERFACE)
+target_include_directories(capstan_lmdb SYSTEM INTERFACE ${LMDB_INCLUDE_DIRS})
+target_link_libraries(capstan_lmdb INTERFACE ${LMDB_ARCHIVE}
+  -Wl,--wrap=pwrite,--wrap=writev)
 pkg_check_modules(MPFR REQUIRED IMPORTED_TARGET mpfr)
 pkg_check_modules(SODIUM REQUIRED IMPORTED_TARGET libsodium)
 pkg_check_modules(CRYPT REQUIRED IMPORTED_TARGET libxcrypt)
@@ -63,7 +69,7 @@ function(capstan_library name)
   target_link_libraries(${name} PUBLIC capstan_warnings ${ARGN})
 endfunction()
 
-capstan_library(capstan_core Threads::Threads PRIVATE PkgConfig::LMDB spdlog::spdlog
+capstan_library(capstan_core Threads::Threads PRIVATE capstan_lmdb spdlog::spdlog
   ${BOOST_CONTEXT})
 capstan_unit(capstan_core all FILES core/*.cc)
 include(CheckLibraryExists)

@@ -1,4 +1,7 @@
 // capstan backup: saves a backup for capstan restore-backup.
+#include <sys/resource.h>
+
+#include <algorithm>
 #include <cstdio>
 #include <ctime>
 #include <filesystem>
@@ -40,6 +43,13 @@ ProgressMeter backup_progress(const Cli& cli, const char* label) {
 
 // Decodes one line of the gateway's stream.
 std::expected<std::string, BackupFailure> backup_piece(std::string_view text) {
+  // The JSON parser would take most of a backup's time. Base64 needs no escapes, and the checksum
+  // of the file covers the result.
+  constexpr std::string_view kBlobStart = R"("blob":")";
+  if (const std::size_t at = text.find(kBlobStart); at != std::string_view::npos) {
+    const std::string_view rest = text.substr(at + kBlobStart.size());
+    if (auto bytes = net::base64_decoded(rest.substr(0, rest.find('"')))) return *std::move(bytes);
+  }
   const Json line = Json::parse(text, nullptr, false);
   const auto field = [&line](const char* path) -> const std::string* {
     const Json::json_pointer pointer(path);
@@ -56,6 +66,9 @@ std::expected<std::string, BackupFailure> backup_piece(std::string_view text) {
 
 std::expected<VerifiedBackup, BackupFailure> download_backup(Cli& cli, const Endpoint& node,
                                                              NewFile& file) {
+  // The node may run on this machine, and its requests are more urgent.
+  constexpr int kBackupNiceness = 10;
+  ::setpriority(PRIO_PROCESS, 0, std::max(kBackupNiceness, ::getpriority(PRIO_PROCESS, 0)));
   net::Loop loop;
   const auto http = net::HttpClient::create(loop);
   ProgressMeter progress = backup_progress(cli, "saving");

@@ -31,6 +31,7 @@ NewFile::~NewFile() {
 }
 
 void NewFile::write(std::string_view bytes) {
+  if (trouble_.empty() && !pacer_.before_write(fd_, bytes.size())) failed();
   while (trouble_.empty() && !bytes.empty()) {
     const ssize_t put = ::write(fd_, bytes.data(), bytes.size());
     if (put < 0 && errno != EINTR) failed();

@@ -5,6 +5,8 @@
 #include <string>
 #include <string_view>
 
+#include "core/storage/write_pacer.h"
+
 namespace capstan::node {
 
 class NewFile {
@@ -25,6 +27,7 @@ class NewFile {
   const std::string path_;
   const int fd_;
   bool owned_ = false, kept_ = false;
+  WritePacer pacer_;
   std::string trouble_;
 };
 

@@ -34,6 +34,7 @@ namespace capstan {
 class ClockOffsets;  // core/util/clock_offsets.h
 class Auth;  // engine/auth.h
 class MemtableUsage;  // engine/memtable_usage.h
+class RowLoader;      // engine/row_loader.h
 class Tokens;         // engine/token.h
 
 // CP: when history is compacted without being asked (cp/engine/auto_compaction.h); at most one of the two.
@@ -124,6 +125,9 @@ class Engine {
   // Takes a Range, Put, DeleteRange, Txn, Compact, Hash, Conflicts or Books request. `answer` is
   // called exactly once, now or in a later turn; never after the engine is destroyed.
   virtual void submit(Request&& request, Answer answer) = 0;
+
+  // The loader is for immediate use. It may be used while a long command is suspended.
+  virtual RowLoader row_loader() const = 0;
 
   // Opens a stream of watches.
   virtual std::unique_ptr<WatchStream> watch(WatchOptions options) = 0;

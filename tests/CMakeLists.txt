@@ -89,7 +89,7 @@ add_dependencies(soak capstan lossy_disk)
 # objects are linked before the regular libraries and replace them.
 if(NOT CAPSTAN_SANITIZE)
   capstan_library(capstan_planted absl::btree
-    PRIVATE PkgConfig::LMDB PkgConfig::MPFR PkgConfig::SODIUM spdlog::spdlog)
+    PRIVATE capstan_lmdb PkgConfig::MPFR PkgConfig::SODIUM spdlog::spdlog)
   capstan_unit(capstan_planted data FILES ../datatypes/*.cc)
   capstan_unit(capstan_planted storage FILES ../core/*.cc ../engine/*.cc)
   capstan_unit(capstan_planted cp FILES ../cp/*.cc)

@@ -8,6 +8,7 @@
 #include "core/util/limits.h"
 #include "core/util/trace.h"
 #include "datatypes/data_expiry.h"
+#include "engine/row_loader.h"
 
 namespace capstan::ap {
 namespace {
@@ -79,6 +80,8 @@ Engine::Engine(EngineConfig config, Base& base, Disk& disk, Sender& sender, Reco
 void Engine::expect(std::span<const ByteView> keys) const {
   state_->table.expect(Space::kCell, keys);
 }
+
+RowLoader Engine::row_loader() const { return RowLoader(state_->table); }
 
 Engine::~Engine() = default;
 

@@ -48,6 +48,7 @@ class Engine final : public capstan::Engine {
   void begin_turn(Now now) override;
   void tick() override;
   void submit(Request&& request, Answer answer) override;
+  RowLoader row_loader() const override;
   void expect(std::span<const ByteView> keys) const;  // of Table::expect()
   // What this node's base holds, for one that is to join (ap/replica/base_copy.h); the last piece
   // is empty. Null: not now. To be asked now and then; it may outlive the engine, and then says so.

@@ -15,6 +15,7 @@
 #include <string>
 #include <vector>
 
+#include "core/storage/page_load.h"
 #include "core/util/limits.h"
 #include "core/util/result.h"
 #include "core/util/time.h"
@@ -86,6 +87,9 @@ struct RunPolicy {
   Micros quiet_time = 60 * kSecond;  // without a new run; then all runs move into the trees
 };
 
+// kFirstFrom finds the first row of a scan.
+enum class Lookup : bool { kExact, kFirstFrom };
+
 // Threads: get and scans on one thread (the loop), commit, stage, install, drop_staged and amend
 // on one other (the keeper). A view belongs to whoever asked for it.
 class Base {
@@ -102,6 +106,14 @@ class Base {
   Status commit(const std::vector<Change>& changes);  // sorted as ChangeSource says
 
   virtual Result<std::unique_ptr<BaseView>> view() const = 0;
+
+  // Whether recent reads have needed the disk. Only then is load() worth its cost.
+  bool is_cold() const { return cold_; }
+  // Starts to read the next pages that a lookup lacks, and does not wait. Those pages can lead to
+  // further ones. Loads complete in order.
+  virtual PageLoad load(Space, ByteView /*key*/, Lookup) const { return nullptr; }
+  // Another thread calls the function after loads have completed, until it is replaced.
+  virtual void on_loaded(const std::function<void()>&) {}
 
   // Pieces come sorted within themselves; a later piece may touch any key. What an earlier process
   // staged and did not install is gone at open.
@@ -143,6 +155,10 @@ class Base {
  protected:
   enum class Generation : std::uint8_t { kLive, kStaged };
   virtual Status write(Generation to, const ChangeSource& changes) = 0;
+  void set_cold(bool cold) const { cold_ = cold; }
+
+ private:
+  mutable bool cold_ = false;  // only the thread that reads uses it
 };
 
 // The data directory of the LMDB backend that this thread is using or opening, otherwise null.

@@ -463,6 +463,7 @@ DiskThread::DiskThread(Directory& directory, std::unique_ptr<Wal> wal, Base& bas
   shared_->wal->set_direct(shared_->options.durability == Durability::kSync);
   shared_->wal_bytes = shared_->wal->bytes();
   shared_->check_space();  // before anyone asks
+  base.on_loaded(shared_->wake);
   shared_->disk = std::thread([shared = shared_.get()] { shared->disk_loop(); });
   shared_->keeper = std::thread([shared = shared_.get()] { shared->keeper_loop(); });
 }
@@ -471,6 +472,7 @@ DiskThread::~DiskThread() { close(); }
 
 void DiskThread::close() {
   if (!shared_->disk.joinable()) return;
+  shared_->base.on_loaded(nullptr);
   {
     const std::scoped_lock lock(shared_->mutex);
     shared_->stopping = true;

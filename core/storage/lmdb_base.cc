@@ -14,6 +14,7 @@
 // place between two reads. The map grows in the same way.
 #include <fcntl.h>
 #include <lmdb.h>
+#include <sys/mman.h>
 #include <sys/random.h>
 #include <sys/stat.h>
 #include <unistd.h>
@@ -30,13 +31,15 @@
 #include <thread>
 #include <utility>
 
-#include "core/storage/base.h"
+#include "core/storage/lmdb_base.h"
 #include "core/storage/lmdb_file.h"
+#include "core/storage/lmdb_pacing.h"
 #include "core/storage/lmdb_reader.h"
 #include "core/storage/lmdb_space.h"
 #include "core/storage/lmdb_txn.h"
 #include "core/storage/lmdb_writer.h"
 #include "core/storage/mapped_file.h"
+#include "core/storage/page_loader.h"
 #include "core/storage/run_filter_builder.h"
 #include "core/util/check.h"
 #include "core/util/memory_limit.h"
@@ -52,6 +55,9 @@ constexpr std::size_t kSpaces = static_cast<std::size_t>(Space::kCount);
 constexpr std::uint64_t kMapBytesMin = 1ull << 20;
 constexpr std::size_t kBusyChanges = 4096;  // each may take a page: 16 MiB
 constexpr std::size_t kUnmapSlice = 16 * 1024 * 1024;
+// A backend is cold from a read that finds a page missing, until so many reads have found none.
+constexpr std::uint64_t kColdReads = 100'000;
+constexpr std::uint64_t kReadsPerSample = 64;
 
 // One opening of the file.
 struct Opened : Layout {
@@ -71,9 +77,16 @@ struct Opened : Layout {
     return map.first(std::min(map.size(), (info.me_last_pgno + 1) * stat.ms_psize));
   }
 
+  // The kernel's read-ahead helps until the file no longer fits into memory.
+  void adapt_to(std::uint64_t memory) {
+    if (exceeds_memory || used_map().size() <= memory / 2) return;
+    ::madvise(map.data(), map.size(), MADV_RANDOM);
+    exceeds_memory = true;
+  }
+
   MDB_env* const env;
   LmdbSpace space;
-  std::span<char> map;  // of the file; empty: not found
+  int fd = -1;
   std::uint64_t map_bytes = 0;
 };
 
@@ -81,7 +94,8 @@ class LmdbView;
 
 class LmdbBase final : public Base {
  public:
-  static Result<std::unique_ptr<Base>> open(const std::string& directory, std::uint64_t map_bytes);
+  static Result<std::unique_ptr<Base>> open(const std::string& directory, std::uint64_t map_bytes,
+                                            std::uint64_t memory_bytes);
   ~LmdbBase() override {
     if (dropping_.joinable()) dropping_.join();  // before its map goes
     end_reading();
@@ -91,6 +105,8 @@ class LmdbBase final : public Base {
   Status scan(Space space, ByteView from, ByteView to, const Visitor& visit) const override;
   Status scan_back(Space space, ByteView from, ByteView to, const Visitor& visit) const override;
   Result<std::unique_ptr<BaseView>> view() const override;
+  PageLoad load(Space space, ByteView key, Lookup lookup) const override;
+  void on_loaded(const std::function<void()>& notify) override { loader_.on_loaded(notify); }
   Status install() override;
   Status drop_staged() override;
   void allow_runs(const RunPolicy& policy) override {
@@ -144,10 +160,13 @@ class LmdbBase final : public Base {
   // These two need the lock.
   Result<TxnReader> begin_reading() const;
   void end_reading() const;
+  // These two need a Reading.
+  std::vector<FileExtent> missing_pages(Space space, ByteView key, Lookup lookup) const;
+  void sample_read(Space space, ByteView key, Lookup lookup) const;
 
   std::string directory_;
   const std::string path_;
-  std::uint64_t map_bytes_max_ = 0;
+  std::uint64_t map_bytes_max_ = 0, memory_bytes_ = 0;
   bool stale_staged_ = false;    // the disk was too full to drop an earlier process's snapshot
   std::size_t changes_max_ = 0;  // of a commit in this opening; the keeper's
   // The keeper changes it, under the lock; whoever else uses it holds the lock, or a view.
@@ -158,6 +177,8 @@ class LmdbBase final : public Base {
   mutable std::optional<TxnReader> reader_;
   mutable SortedGroups groups_;  // of reader_
   mutable int reading_ = 0;  // scans nest: a visitor may read
+  mutable std::uint64_t reads_ = 0, cold_until_ = 0;
+  mutable PageLoader loader_;
   std::optional<RunPolicy> policy_;
   std::uint64_t shadowed_bytes_ = 0;
   std::atomic<std::uint64_t> last_commit_ = 0;
@@ -221,9 +242,10 @@ class LmdbView final : public BaseView {
 // ---- opening ------------------------------------------------------------------------------------
 
 Result<std::unique_ptr<Base>> LmdbBase::open(const std::string& directory,
-                                             std::uint64_t map_bytes) {
+                                             std::uint64_t map_bytes, std::uint64_t memory_bytes) {
   std::unique_ptr<LmdbBase> base(new LmdbBase(directory));
   base->map_bytes_max_ = map_bytes;
+  base->memory_bytes_ = memory_bytes;
   Result<std::unique_ptr<Opened>> file = base->open_file(kMapBytesMin);
   if (!file) return std::unexpected(file.error());
   Status ready = base->set_up(**file, Staged::kDropped);
@@ -243,12 +265,8 @@ Result<std::unique_ptr<Base>> LmdbBase::open(const std::string& directory,
 Result<std::unique_ptr<Opened>> LmdbBase::open_file(std::uint64_t map_bytes_min) {
   const Inside inside(directory_.c_str());
   const OpensUnseen unseen;
-  // Read-ahead helps until the file no longer fits into memory.
   struct stat info{};
-  const std::uint64_t memory = resident_memory_limit();
-  const bool exists = ::stat(path_.c_str(), &info) == 0;
-  const bool large = exists && static_cast<std::uint64_t>(info.st_size) > memory / 2;
-  const unsigned flags = MDB_NOSUBDIR | MDB_NOTLS | (large ? unsigned{MDB_NORDAHEAD} : 0u);
+  ::stat(path_.c_str(), &info);  // a new file has size 0
   const auto least = std::max(map_bytes_min, static_cast<std::uint64_t>(info.st_size));
   const std::uint64_t wanted = std::max(std::bit_ceil(least), address_space_share());
   for (std::uint64_t bytes = std::min(wanted, map_bytes_max_);; bytes /= 2) {
@@ -260,11 +278,14 @@ Result<std::unique_ptr<Opened>> LmdbBase::open_file(std::uint64_t map_bytes_min)
     mdb_env_set_mapsize(env, bytes);
     file->map_bytes = bytes;
     errno = 0;
-    const int code = mdb_env_open(env, path_.c_str(), flags, 0600);
+    const int code = mdb_env_open(env, path_.c_str(), MDB_NOSUBDIR | MDB_NOTLS, 0600);
     if (code == ENOMEM && bytes / 2 >= least) continue;
     if (code != 0) return failed("open", code);
     // A descriptor that survives exec would keep a quarantined file's space allocated.
-    if (int fd = -1; mdb_env_get_fd(env, &fd) == 0) ::fcntl(fd, F_SETFD, FD_CLOEXEC);
+    if (mdb_env_get_fd(env, &file->fd) == 0) ::fcntl(file->fd, F_SETFD, FD_CLOEXEC);
+    MDB_stat sizes{};
+    mdb_env_stat(env, &sizes);
+    file->page_bytes = sizes.ms_psize;
     // LMDB keeps its readers in a mapped file, and to begin a read writes there: on a disk that
     // hangs that would stop the loop. Nobody else may open our base while we have it (the data
     // directory is locked), so nobody else needs to see them.
@@ -347,7 +368,7 @@ Status LmdbBase::set_up(Opened& file, Staged staged) {
   }
   for (std::size_t generation = 0; generation < 2; ++generation) {
     for (std::size_t space = 0; space < kSpaces; ++space) {
-      const std::string name = std::string(generation == 0 ? "a." : "b.") + std::to_string(space);
+      const std::string name = tree_name(generation, space);
       MDB_dbi& dbi = file.generations[generation][space];
       int code = mdb_dbi_open(txn.get(), name.c_str(), MDB_CREATE, &dbi);
       const bool drop = staged == Staged::kDropped && generation != live;
@@ -363,6 +384,7 @@ Status LmdbBase::set_up(Opened& file, Staged staged) {
   if (int code = txn.commit(); code != 0) return failed("commit", code);
   file.space.committed();
   find_map(file);
+  file.adapt_to(memory_bytes_);
   return {};
 }
 
@@ -394,14 +416,45 @@ void LmdbBase::end_reading() const {
   groups_ = {};
 }
 
+std::vector<FileExtent> LmdbBase::missing_pages(Space space, ByteView key, Lookup lookup) const {
+  std::vector<FileExtent> missing =
+      reader_->missing_pages(space, StoredKey(key, file_->salt).view(), lookup);
+  if (!missing.empty()) cold_until_ = reads_ + kColdReads;
+  set_cold(reads_ < cold_until_);
+  return missing;
+}
+
+// The samples are irregular, because requests read their rows in a fixed pattern.
+void LmdbBase::sample_read(Space space, ByteView key, Lookup lookup) const {
+  constexpr std::uint64_t kGoldenRatio = 0x9e3779b97f4a7c15;
+  if (reads_++ * kGoldenRatio > UINT64_MAX / kReadsPerSample || key.empty()) return;
+  missing_pages(space, key, lookup);
+}
+
+PageLoad LmdbBase::load(Space space, ByteView key, Lookup lookup) const {
+  const Reading reading(*this);
+  if (!reading.status()) return nullptr;  // the read reports the error
+  PageLoad last;
+  for (const FileExtent pages : missing_pages(space, key, lookup)) {
+    last = loader_.load(file_->fd, pages);
+  }
+  return last;
+}
+
 Result<std::optional<std::string>> LmdbBase::get(Space space, ByteView key) const {
   const Reading reading(*this);
   if (!reading.status()) return std::unexpected(reading.status().error());
+  sample_read(space, key, Lookup::kExact);
   const StoredKey stored(key, file_->salt);
   ByteView record;
   const int code = reader_->find(space, stored.view(), record);
   if (code == MDB_NOTFOUND) return std::nullopt;
   if (code != 0) return failed("get", code);
+  if (record.size() > file_->page_bytes && file_->exceeds_memory) {
+    for (const FileExtent pages : missing_pages(space, key, Lookup::kExact)) {
+      reader_->start_reading(pages);
+    }
+  }
   const Result<Row> row = row_of(space, stored.view(), record);
   if (!row) return std::unexpected(row.error());
   if (row->key != key)
@@ -412,6 +465,7 @@ Result<std::optional<std::string>> LmdbBase::get(Space space, ByteView key) cons
 Status LmdbBase::scan(Space space, ByteView from, ByteView to, const Visitor& visit) const {
   const Reading reading(*this);
   if (!reading.status()) return reading.status();
+  sample_read(space, from, Lookup::kFirstFrom);
   return reader_->scan({space, from, to, Way::kUp, visit, &groups_});
 }
 
@@ -443,6 +497,7 @@ Status LmdbBase::transact(const Work& work) {
 }
 
 Status LmdbBase::transact_once(const Work& work) {
+  PacedWrites paced(file_->fd);
   WriteTxn txn(file_->env);
   if (txn.begun() != 0) return failed("begin", txn.begun());
   const Result<TxnReader> before = TxnReader::open(txn.get(), *file_, filters_);
@@ -460,6 +515,7 @@ Status LmdbBase::transact_once(const Work& work) {
   stale_staged_ = false;
   follow(writer.manifest());
   file_->space.committed();
+  file_->adapt_to(memory_bytes_);
   return {};
 }
 
@@ -573,7 +629,12 @@ const char* current_base_directory() { return Inside::directory(); }
 
 Result<std::unique_ptr<Base>> open_lmdb_base(const std::string& directory,
                                              std::uint64_t map_bytes) {
-  return LmdbBase::open(directory, map_bytes);
+  return LmdbBase::open(directory, map_bytes, resident_memory_limit());
+}
+
+Result<std::unique_ptr<Base>> open_lmdb_base(const std::string& directory, std::uint64_t map_bytes,
+                                             std::uint64_t memory_bytes) {
+  return LmdbBase::open(directory, map_bytes, memory_bytes);
 }
 
 }  // namespace capstan

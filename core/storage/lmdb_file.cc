@@ -8,25 +8,15 @@
 #include <set>
 #include <vector>
 
+#include "core/storage/lmdb_page.h"
+
 namespace capstan::lmdb {
 namespace {
 
-// Byte offsets and flags of LMDB 0.9 on 64-bit systems (MDB_page, MDB_node and MDB_meta in mdb.c).
-constexpr std::size_t kPageFlagsAt = 10, kSlotsEndAt = 12, kPageDataAt = 16;
-constexpr std::size_t kNodeFlagsAt = 4, kKeySizeAt = 6, kKeyAt = 8;
+// Byte offsets of LMDB 0.9 on 64-bit systems (MDB_meta in mdb.c).
 constexpr std::size_t kPageSizeAt = 40, kFreeRootAt = 80, kLastPageAt = 136, kTransactionAt = 144;
 constexpr std::size_t kVersionAt = 20, kMetaBytes = 152;
 constexpr std::uint32_t kMetaMagic = 0xBEEFC0DE;
-constexpr std::uint16_t kBranchPage = 1, kOverflowNode = 1;
-constexpr std::uint64_t kChildPageMask = (1ull << 48) - 1;
-
-// Reads 0 outside of `bytes`.
-template <class Number>
-Number field(ByteView bytes, std::size_t at) {
-  Number number = 0;
-  if (at + sizeof number <= bytes.size()) std::memcpy(&number, bytes.data() + at, sizeof number);
-  return number;
-}
 
 struct PagedFile {
   File& file;
@@ -35,15 +25,12 @@ struct PagedFile {
 };
 
 // The value of a leaf node, or as much of it as the file has.
-Result<std::string> node_value(const PagedFile& in, ByteView page, std::size_t node) {
-  const std::size_t size = field<std::uint32_t>(page, node);
-  const std::size_t at = node + kKeyAt + field<std::uint16_t>(page, node + kKeySizeAt);
-  if ((field<std::uint16_t>(page, node + kNodeFlagsAt) & kOverflowNode) == 0) {
-    return std::string(page.substr(std::min(at, page.size()), size));
-  }
-  const auto first = field<std::uint64_t>(page, at);
+Result<std::string> node_value(const PagedFile& in, const Page& page, std::size_t node) {
+  const std::optional<std::uint64_t> overflow = page.overflow_page(node);
+  if (!overflow) return std::string(page.inline_value(node));
+  const std::uint64_t first = *overflow, size = page.value_size(node);
   if (first >= in.pages || size > (in.pages - first) * in.page_bytes) return std::string();
-  return in.file.read(first * in.page_bytes + kPageDataAt, size);
+  return in.file.read(first * in.page_bytes + Page::kHeaderBytes, size);
 }
 
 // A free-list value is a count followed by that many page numbers.
@@ -63,15 +50,15 @@ Result<std::uint64_t> free_pages_past_end(const PagedFile& in, std::uint64_t roo
     const std::uint64_t number = pending.back();
     pending.pop_back();
     if (number >= in.pages || !visited.insert(number).second) continue;
-    const Result<std::string> page = in.file.read(number * in.page_bytes, in.page_bytes);
-    if (!page) return std::unexpected(page.error());
-    for (std::size_t at = kPageDataAt; at < field<std::uint16_t>(*page, kSlotsEndAt); at += 2) {
-      const std::size_t node = field<std::uint16_t>(*page, at);
-      if ((field<std::uint16_t>(*page, kPageFlagsAt) & kBranchPage) != 0) {
-        pending.push_back(field<std::uint64_t>(*page, node) & kChildPageMask);
+    const Result<std::string> bytes = in.file.read(number * in.page_bytes, in.page_bytes);
+    if (!bytes) return std::unexpected(bytes.error());
+    const Page page(*bytes);
+    for (std::size_t node = 0; node < page.nodes(); ++node) {
+      if (page.is_branch()) {
+        pending.push_back(page.child(node));
         continue;
       }
-      const Result<std::string> list = node_value(in, *page, node);
+      const Result<std::string> list = node_value(in, page, node);
       if (!list) return std::unexpected(list.error());
       found += count_pages_from(*list, in.pages);
     }
@@ -87,7 +74,8 @@ Result<std::string> newest_meta(File& file, const std::string& name) {
   Result<std::string> odd = file.read(page_bytes, kMetaBytes);
   if (!odd) return odd;
   const auto valid = [&](ByteView meta) {
-    return meta.size() == kMetaBytes && field<std::uint32_t>(meta, kPageDataAt) == kMetaMagic &&
+    return meta.size() == kMetaBytes &&
+           field<std::uint32_t>(meta, Page::kHeaderBytes) == kMetaMagic &&
            field<std::uint32_t>(meta, kVersionAt) == field<std::uint32_t>(*even, kVersionAt) &&
            field<std::uint32_t>(meta, kPageSizeAt) == page_bytes;
   };

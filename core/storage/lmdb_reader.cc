@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <cstring>
 #include <deque>
+#include <list>
 #include <utility>
 
 namespace capstan::lmdb {
@@ -55,6 +56,23 @@ class MergedCursor final : public RecordCursor {
   Way way_ = Way::kUp;
 };
 
+class ReadAheadCursor final : public RecordCursor {
+ public:
+  ReadAheadCursor(RecordCursor& source, ReadAhead ahead) : source_(source), ahead_(ahead) {}
+  int seek(Way way, ByteView bound) override { return moved(source_.seek(way, bound)); }
+  int next() override { return moved(source_.next()); }
+
+ private:
+  int moved(int code) {
+    set(source_.key(), source_.record());
+    if (code == 0) ahead_.advance(key(), key().size() + record().size());
+    return code;
+  }
+
+  RecordCursor& source_;
+  ReadAhead ahead_;
+};
+
 // Returns `invalid` if the value has the wrong size.
 template <class Number>
 Result<Number> read_number(MDB_txn* txn, MDB_dbi main, const char* name, Number invalid) {
@@ -77,6 +95,10 @@ Result<RunManifest> read_run_manifest(MDB_txn* txn, const Layout& layout) {
 }
 
 }  // namespace
+
+std::string tree_name(std::size_t generation, std::size_t space) {
+  return (generation == 0 ? "a." : "b.") + std::to_string(space);
+}
 
 Result<TxnReader> TxnReader::open(MDB_txn* txn, const Layout& layout, const RunFilters& filters) {
   TxnReader reader(txn, layout);
@@ -119,15 +141,65 @@ int TxnReader::find(Space space, ByteView stored_key, ByteView& record) const {
 }
 
 Status TxnReader::scan(const Scan& scan) const {
-  TreeCursor of_tree(txn_, tree(scan.space));
+  std::list<ReadAheadCursor> wrappers;
+  const auto reading_ahead = [&](RecordCursor& cursor, std::uint64_t source) -> RecordCursor& {
+    if (!layout_->exceeds_memory || scan.way == Way::kDown) return cursor;
+    return wrappers.emplace_back(cursor, ReadAhead(*this, scan.space, source));
+  };
+  TreeCursor tree_cursor(txn_, tree(scan.space));
+  RecordCursor& of_tree = reading_ahead(tree_cursor, RunInfo::kTree);
   if (manifest_.of(scan.space).empty()) return lmdb::run(scan, of_tree);
   std::deque<RunCursor> of_runs;
   MergedCursor merged;
   for (const RunInfo& info : manifest_.of(scan.space)) {
-    merged.add(of_runs.emplace_back(run(scan.space, info.id)));
+    merged.add(reading_ahead(of_runs.emplace_back(run(scan.space, info.id)), info.id));
   }
   merged.add(of_tree);
   return lmdb::run(scan, merged);
+}
+
+// The main database holds an MDB_db under the name of each database. A commit updates it.
+std::uint64_t TxnReader::root_page(Space space) const {
+  constexpr std::size_t kRootAt = 40;
+  std::uint64_t& root = roots_[std::to_underlying(space)];
+  if (root != 0) return root;
+  const std::string name =
+      space == Space::kCount ? "runs" : tree_name(live_, std::to_underlying(space));
+  MDB_val key = val(name), value{};
+  const bool found = mdb_get(txn_, layout_->main, &key, &value) == 0;
+  return root = found ? field<std::uint64_t>(bytes_of(value), kRootAt) : UINT64_MAX;
+}
+
+std::vector<FileExtent> TxnReader::missing_pages(Space space, ByteView stored_key,
+                                                 Lookup lookup) const {
+  std::vector<FileExtent> missing;
+  const bool exact = lookup == Lookup::kExact;
+  const Filters& all = filters(space);
+  const std::uint64_t hash = RunFilter::hash(stored_key);
+  for (const auto& filter : all) {
+    if (filter != nullptr) filter->prefetch(hash);
+  }
+  for (std::size_t i = 0; i < all.size(); ++i) {
+    if (exact && all[i] != nullptr && !all[i]->may_hold(hash)) continue;
+    const RunRef source = run(space, manifest_.of(space)[i].id);
+    const auto pages = residency_.first_missing(
+        root_page(Space::kCount), block_bound(source, stored_key), Lookup::kFirstFrom);
+    if (pages) missing.push_back(*pages);
+    if (!exact) continue;
+    // An exact lookup ends at the first run that has the key, which a filter makes likely.
+    ByteView record;
+    if (pages ? all[i] != nullptr : find_in_run(source, stored_key, record) == 0) return missing;
+  }
+  if (const auto pages = residency_.first_missing(root_page(space), stored_key, lookup)) {
+    missing.push_back(*pages);
+  }
+  return missing;
+}
+
+void TxnReader::read_ahead(Space space, std::uint64_t source, ByteView stored_key) const {
+  if (!layout_->exceeds_memory) return;
+  if (source == RunInfo::kTree) return residency_.read_ahead(root_page(space), stored_key);
+  residency_.read_ahead(root_page(Space::kCount), block_bound(run(space, source), stored_key));
 }
 
 }  // namespace capstan::lmdb

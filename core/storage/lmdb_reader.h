@@ -4,12 +4,16 @@
 #pragma once
 
 #include <array>
+#include <atomic>
 #include <cstdint>
 #include <memory>
 #include <optional>
+#include <span>
+#include <string>
 #include <vector>
 
 #include "core/storage/lmdb_records.h"
+#include "core/storage/lmdb_residency.h"
 #include "core/storage/run_filter.h"
 #include "core/storage/run_manifest.h"
 #include "core/storage/sorted_run.h"
@@ -27,7 +31,13 @@ struct Layout {
   std::array<Trees, 2> generations{};
   std::optional<MDB_dbi> runs;  // absent if the disk had no room to create it
   std::uint64_t salt = 0;       // for the hashes of long keys
+  std::span<char> map;          // of the file; empty if it was not found
+  std::size_t page_bytes = 0;
+  // The kernel's read-ahead is off, because it would evict more than it saves.
+  std::atomic<bool> exceeds_memory = false;
 };
+
+std::string tree_name(std::size_t generation, std::size_t space);
 
 class TxnReader {
  public:
@@ -38,6 +48,13 @@ class TxnReader {
   int find(Space space, ByteView stored_key, ByteView& record) const;
   int find_in_runs(Space space, ByteView stored_key, ByteView& record) const;
   Status scan(const Scan& scan) const;
+
+  // These three see the last commit, and never wait for the disk.
+  // The next pages that the lookup needs and the page cache lacks.
+  std::vector<FileExtent> missing_pages(Space space, ByteView stored_key, Lookup lookup) const;
+  void start_reading(FileExtent extent) const { residency_.start_reading(extent); }
+  // `source` is the ID of a run, or RunInfo::kTree.
+  void read_ahead(Space space, std::uint64_t source, ByteView stored_key) const;
 
   MDB_txn* txn() const { return txn_; }
   const Layout& layout() const { return *layout_; }
@@ -50,13 +67,40 @@ class TxnReader {
   const Filters& filters(Space space) const { return filters_[std::to_underlying(space)]; }
 
  private:
-  TxnReader(MDB_txn* txn, const Layout& layout) : txn_(txn), layout_(&layout) {}
+  TxnReader(MDB_txn* txn, const Layout& layout)
+      : txn_(txn), layout_(&layout), residency_(layout.map, layout.page_bytes) {}
+
+  // Space::kCount stands for the database of the runs.
+  std::uint64_t root_page(Space space) const;
 
   MDB_txn* txn_;
   const Layout* layout_;
   std::size_t live_ = 0;
   RunManifest manifest_;
   std::array<Filters, static_cast<std::size_t>(Space::kCount)> filters_;
+  mutable Residency residency_;
+  mutable std::array<std::uint64_t, static_cast<std::size_t>(Space::kCount) + 1> roots_{};
+};
+
+// Keeps the disk ahead of an ascending pass over a tree or a run, if the file exceeds the memory.
+class ReadAhead {
+ public:
+  ReadAhead(const TxnReader& reader, Space space, std::uint64_t source)
+      : reader_(reader), space_(space), source_(source) {}
+
+  // The pass has moved over `bytes`, and has reached this key.
+  void advance(ByteView stored_key, std::size_t bytes) {
+    passed_ += bytes;
+    if (passed_ < due_) return;
+    due_ = passed_ + Residency::kReadAheadBytes / 3;
+    reader_.read_ahead(space_, source_, stored_key);
+  }
+
+ private:
+  const TxnReader& reader_;
+  Space space_;
+  std::uint64_t source_;
+  std::uint64_t passed_ = 0, due_ = 8192;  // most scans end sooner
 };
 
 }  // namespace capstan::lmdb

@@ -21,6 +21,7 @@ constexpr MDB_dbi kFreeList = 0;  // LMDB's own: transaction -> count, then the 
 constexpr std::uint64_t kWorthBytes = 16 * 1024 * 1024;
 constexpr std::uint64_t kWorthBytesWhenFull = 512 * 1024;
 constexpr std::size_t kRunPagesMin = 16;            // shorter ones only scatter the file
+constexpr std::size_t kHolePagesMax = 1024;         // a long discard delays the WAL's writes
 constexpr std::size_t kPagesMax = 4 * 1024 * 1024;  // looked at in one go
 constexpr std::uint64_t kNobody = std::numeric_limits<std::uint64_t>::max();
 
@@ -102,7 +103,8 @@ std::uint64_t LmdbSpace::punch(MDB_txn* txn, std::size_t run_pages_min) {
   if (!read_free_list(txn, free, true) || mdb_env_get_fd(env_, &fd) != 0) return free.count;
   std::ranges::sort(free.pages);
   for (std::size_t from = 0, to = 0; from < free.pages.size(); from = to) {
-    for (to = from + 1; to < free.pages.size() && free.pages[to] == free.pages[to - 1] + 1;) ++to;
+    const std::size_t end = std::min(free.pages.size(), from + kHolePagesMax);
+    for (to = from + 1; to < end && free.pages[to] == free.pages[to - 1] + 1;) ++to;
     if (to - from < run_pages_min) continue;
     const auto begin = static_cast<off_t>(free.pages[from] * stat.ms_psize);
     const auto bytes = static_cast<off_t>((to - from) * stat.ms_psize);

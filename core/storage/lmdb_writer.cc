@@ -14,7 +14,7 @@ namespace capstan::lmdb {
 namespace {
 
 constexpr std::uint64_t kAssumedPageBytes = 4096;
-constexpr std::size_t kPrefetchDistance = 8;  // in changes
+constexpr std::size_t kPrefetchDistance = 8, kDiskReadDistance = 64;  // in changes
 
 std::uintptr_t page_of(const void* address) {
   return std::bit_cast<std::uintptr_t>(address) / kAssumedPageBytes;
@@ -49,6 +49,7 @@ class TreeWriter {
     return code != 0 ? code : mdb_cursor_del(cursor_.get(), 0);
   }
 
+  bool is_appending() const { return appending_; }
   // An estimate of the bytes that the puts have dirtied.
   std::uint64_t dirty_bytes() const { return pages_ * kAssumedPageBytes; }
 
@@ -73,14 +74,24 @@ bool fits_into_run(const ChangeRef& change) {
   return change.value && record_bytes(change.key, *change.value) <= kRunRecordBytesMax;
 }
 
+// Starts to read the pages that hold the old row, so that several reads overlap.
+void read_old_row(const TxnReader& reader, const ChangeRef& change) {
+  if (!reader.layout().exceeds_memory) return;
+  const StoredKey key(change.key, reader.layout().salt);
+  for (FileExtent pages : reader.missing_pages(change.space, key.view(), Lookup::kExact)) {
+    pages.bytes = reader.layout().page_bytes;  // LMDB reads only the header of a large value
+    reader.start_reading(pages);
+  }
+}
+
 Status status_of(const char* call, int code) { return code == 0 ? Status() : failed(call, code); }
 
 // Takes records from the fronts of several runs, in key order.
 class MergeInputs {
  public:
   // Add the newest run first.
-  int add(const RunRef& run, RunInfo& info) {
-    inputs_.emplace_back(run, info);
+  int add(const TxnReader& reader, Space space, RunInfo& info) {
+    inputs_.emplace_back(reader.run(space, info.id), info, ReadAhead(reader, space, info.id));
     return enqueue(inputs_.size() - 1);
   }
   bool empty() const { return queue_.empty(); }
@@ -102,7 +113,7 @@ class MergeInputs {
   // Updates the runs, and adds to `shadowed_bytes` what the moved rows still shadow.
   int finish(std::uint64_t& shadowed_bytes) {
     std::uint64_t moved = 0;
-    for (auto& [eraser, info] : inputs_) {
+    for (auto& [eraser, info, ahead] : inputs_) {
       if (const int code = eraser.finish(); code != 0) return code;
       moved += info.remove(eraser.erased_rows(), eraser.erased_bytes());
     }
@@ -112,9 +123,11 @@ class MergeInputs {
 
  private:
   struct Input {
-    Input(const RunRef& run, RunInfo& of_run) : eraser(run), info(of_run) {}
+    Input(const RunRef& run, RunInfo& of_run, ReadAhead read_ahead)
+        : eraser(run), info(of_run), ahead(read_ahead) {}
     RunEraser eraser;
     RunInfo& info;
+    ReadAhead ahead;
   };
 
   int advance(std::size_t input) {
@@ -123,12 +136,13 @@ class MergeInputs {
   }
 
   int enqueue(std::size_t input) {
-    auto& [eraser, info] = inputs_[input];
+    auto& [eraser, info, ahead] = inputs_[input];
     const int code = eraser.load_front();
     if (code != 0 && code != MDB_NOTFOUND) return code;
     // The run must hold as many rows as the manifest says.
     if ((code == MDB_NOTFOUND) != (eraser.erased_rows() == info.rows)) return kBadBlock;
     if (code == MDB_NOTFOUND) return 0;
+    ahead.advance(eraser.front().key, eraser.front().bytes());
     const auto comes_later = [this](std::size_t a, std::size_t b) {
       const int order = inputs_[a].eraser.front().key.compare(inputs_[b].eraser.front().key);
       return order == 0 ? a > b : order > 0;
@@ -142,11 +156,14 @@ class MergeInputs {
   std::uint64_t dropped_bytes_ = 0;
 };
 
-int move_into_tree(MergeInputs& inputs, TreeWriter& tree, std::uint64_t step_bytes) {
+int move_into_tree(MergeInputs& inputs, TreeWriter& tree, ReadAhead ahead,
+                   std::uint64_t step_bytes) {
   while (!inputs.empty() && tree.dirty_bytes() < step_bytes) {
     const RunEntry& entry = inputs.front();
     MDB_val record{entry.record.size(), nullptr};
+    const std::uint64_t dirty_before = tree.dirty_bytes();
     if (const int code = tree.reserve(entry.key, record); code != 0) return code;
+    ahead.advance(entry.key, tree.dirty_bytes() - dirty_before);
     entry.record.copy(static_cast<char*>(record.mv_data), entry.record.size());
     if (const int code = inputs.pop(); code != 0) return code;
   }
@@ -241,6 +258,7 @@ Result<TxnWriter::Estimate> TxnWriter::estimate(Space space, std::span<const Cha
     return found(cursor.seek(key.view())) ? page_of(cursor.key().data()) : 0;
   };
   const std::size_t stride = changes.size() / kSamples + 1;
+  for (std::size_t i = 1; i < changes.size(); i += stride) read_old_row(reader_, changes[i]);
   std::uint64_t pages = 0, shadowed = 0;
   for (std::size_t i = 1; i < changes.size() && error == 0; i += stride) {
     if (!fits_into_run(changes[i])) continue;
@@ -270,6 +288,9 @@ Status TxnWriter::write_to_tree(Space space, std::span<const ChangeRef> changes)
   for (std::size_t at = 0; at < changes.size(); ++at) {
     const ChangeRef& change = changes[at];
     if (at + kPrefetchDistance < changes.size()) prefetch_change(changes[at + kPrefetchDistance]);
+    if (at + kDiskReadDistance < changes.size() && !tree.is_appending()) {
+      read_old_row(reader_, changes[at + kDiskReadDistance]);
+    }
     const StoredKey key(change.key, reader_.layout().salt);
     const std::uint64_t hash = runs.empty() ? 0 : RunFilter::hash(key.view());
     for (std::size_t i = 0; i < runs.size(); ++i) {
@@ -345,14 +366,13 @@ Status TxnWriter::merge(const RunPolicy& policy, bool into_trees) {
   MergeInputs inputs;
   int code = 0;
   for (RunInfo& run : runs) {
-    if (code == 0 && run.target == merge->target)
-      code = inputs.add(reader_.run(space, run.id), run);
+    if (code == 0 && run.target == merge->target) code = inputs.add(reader_, space, run);
   }
   if (code != 0) return failed("merge", code);
   if (merge->target == RunInfo::kTree) {
     TreeWriter tree(reader_.txn(), reader_.tree(space));
     std::uint64_t replaced_bytes = 0;
-    code = move_into_tree(inputs, tree, policy.step_bytes);
+    code = move_into_tree(inputs, tree, {reader_, space, RunInfo::kTree}, policy.step_bytes);
     return status_of("merge", code != 0 ? code : inputs.finish(replaced_bytes));
   }
   RunInfo& output = *std::ranges::find(runs, merge->target, &RunInfo::id);

@@ -1,5 +1,7 @@
 #include "core/storage/memory_base.h"
 
+#include <utility>
+
 #include "core/util/check.h"
 
 namespace capstan {
@@ -36,9 +38,27 @@ bool MemoryBase::is_rotten(Space space, ByteView key) const {
   return rotten_ && rotten_->first == space && rotten_->second == key;
 }
 
+void MemoryBase::evict() {
+  set_cold(true);
+  resident_.clear();
+}
+
+PageLoad MemoryBase::load(Space space, ByteView key, Lookup) const {
+  if (!is_cold() || resident_.contains({space, std::string(key)})) return nullptr;
+  requested_.emplace(space, key);
+  if (loading_ == nullptr) loading_ = std::make_shared<std::atomic<bool>>(false);
+  return loading_;
+}
+
+void MemoryBase::finish_loads() {
+  resident_.merge(std::exchange(requested_, {}));
+  if (loading_ != nullptr) *std::exchange(loading_, nullptr) = true;
+}
+
 Result<std::optional<std::string>> MemoryBase::get(Space space, ByteView key) const {
   CAPSTAN_ASSERT(!key.empty());
   ++gets_;
+  if (is_cold() && resident_.emplace(space, key).second) ++page_faults_;
   if (is_rotten(space, key))
     return fail(ErrorCode::kCorrupt, "in-memory backend: corrupted record");
   const Rows& rows = rows_of(contents_, space);

@@ -5,6 +5,7 @@
 #include <array>
 #include <map>
 #include <memory>
+#include <set>
 #include <string>
 
 #include "core/storage/base.h"
@@ -31,6 +32,14 @@ class MemoryBase final : public Base {
 
   std::uint64_t gets() const { return gets_; }  // so far
 
+  // Simulates a page cache with one page for each key. After evict(), a key is absent from it until
+  // it is read, or until finish_loads() follows its load().
+  void evict();
+  void finish_loads();
+  bool is_loading() const { return loading_ != nullptr; }
+  std::uint64_t page_faults() const { return page_faults_; }  // calls of get() for an absent key
+  PageLoad load(Space space, ByteView key, Lookup lookup) const override;
+
   Result<std::optional<std::string>> get(Space space, ByteView key) const override;
   Status scan(Space space, ByteView from, ByteView to, const Visitor& visit) const override;
   Status scan_back(Space space, ByteView from, ByteView to, const Visitor& visit) const override;
@@ -49,6 +58,9 @@ class MemoryBase final : public Base {
   Contents staged_;
   mutable std::uint64_t gets_ = 0;
   mutable std::optional<std::uint64_t> bytes_;  // of contents_, once it has been counted
+  mutable std::set<std::pair<Space, std::string>> resident_, requested_;
+  mutable std::shared_ptr<std::atomic<bool>> loading_;
+  mutable std::uint64_t page_faults_ = 0;
   std::optional<Error> write_error_;
   std::optional<std::pair<Space, std::string>> rotten_;
 };

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <cstring>
+#include <utility>
 
 #include "core/util/hash.h"
 
@@ -52,15 +53,23 @@ void RowCache::erase(ByteView key) {
   remove(bucket, search(bucket, key));
 }
 
+// Clearing all new buckets at once would stall the event loop.
+void RowCache::grow_step() {
+  constexpr std::size_t kBucketsMin = 256, kGrowth = 8, kBucketsPerStep = 16;
+  const std::size_t count =
+      std::min(std::max(kGrowth * buckets_.size(), kBucketsMin), buckets_max_);
+  successor_.reserve(count);
+  successor_.resize(std::min(std::max(successor_.size() + kBucketsPerStep, kBucketsMin), count));
+  if (successor_.size() < count) return;
+  buckets_ = std::exchange(successor_, {});
+  new_keys_ = 0;
+}
+
 void RowCache::store(ByteView key, ByteView value) {
-  constexpr std::size_t kRoom = sizeof(Bucket::rows), kBucketsMin = 256, kGrowth = 8;
+  constexpr std::size_t kRoom = sizeof(Bucket::rows);
   const std::size_t size = kCachedSizesBytes + key.size() + value.size();
   if (size > kRoom || buckets_max_ == 0) return erase(key);
-  if (new_keys_ >= buckets_.size() && buckets_.size() < buckets_max_) {
-    const std::size_t count = std::max(kGrowth * buckets_.size(), kBucketsMin);
-    buckets_ = HugeVector<Bucket>(std::min(count, buckets_max_));
-    new_keys_ = 0;
-  }
+  if (new_keys_ >= buckets_.size() && buckets_.size() < buckets_max_) grow_step();
   Bucket& bucket = buckets_[index_of(key)];
   char* const rows = bucket.rows.data();
   const Found old = search(bucket, key);

@@ -36,13 +36,15 @@ class RowCache {
     std::size_t at = 0, size = 0;  // the size is 0 if the key is absent
   };
 
+  void grow_step();
   std::size_t index_of(ByteView key) const;
   static Found search(const Bucket& bucket, ByteView key);
   static void remove(Bucket& bucket, Found row);
 
   std::size_t buckets_max_;
   HugeVector<Bucket> buckets_;
-  std::size_t new_keys_ = 0;  // since the cache last grew
+  HugeVector<Bucket> successor_;  // replaces buckets_ when it is complete
+  std::size_t new_keys_ = 0;      // since the cache last grew
 };
 
 }  // namespace capstan

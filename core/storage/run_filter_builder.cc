@@ -14,7 +14,7 @@ Result<bool> RunFilterBuilder::step(const TxnReader& reader, RunFilters& filters
         filter_ = std::make_shared<RunFilter>(reader.manifest().final_rows(space, run));
         resume_at_.clear();
       }
-      const Status extended = extend(reader.run(space, run.id), filters, step_bytes);
+      const Status extended = extend(reader, reader.run(space, run.id), filters, step_bytes);
       if (!extended) return std::unexpected(extended.error());
       return true;
     }
@@ -23,12 +23,16 @@ Result<bool> RunFilterBuilder::step(const TxnReader& reader, RunFilters& filters
   return false;
 }
 
-Status RunFilterBuilder::extend(const RunRef& run, RunFilters& filters, std::uint64_t step_bytes) {
+Status RunFilterBuilder::extend(const TxnReader& reader, const RunRef& run, RunFilters& filters,
+                                std::uint64_t step_bytes) {
   RunCursor cursor(run);
+  ReadAhead ahead(reader, run.space, run.id);
   int code = cursor.seek(Way::kUp, resume_at_);
   for (std::uint64_t bytes = 0; code == 0 && bytes < step_bytes; code = cursor.next()) {
     filter_->add(RunFilter::hash(cursor.key()));
-    bytes += cursor.key().size() + cursor.record().size();
+    const std::size_t size = cursor.key().size() + cursor.record().size();
+    bytes += size;
+    ahead.advance(cursor.key(), size);
   }
   if (code != 0 && code != MDB_NOTFOUND) return failed("scan", code);
   if (code == 0) {

@@ -16,7 +16,8 @@ class RunFilterBuilder {
   Result<bool> step(const TxnReader& reader, RunFilters& filters, std::uint64_t step_bytes);
 
  private:
-  Status extend(const RunRef& run, RunFilters& filters, std::uint64_t step_bytes);
+  Status extend(const TxnReader& reader, const RunRef& run, RunFilters& filters,
+                std::uint64_t step_bytes);
 
   std::uint64_t run_ = 0;
   std::shared_ptr<RunFilter> filter_;

@@ -92,6 +92,10 @@ int store_block(const RunRef& run, ByteView block_key, std::string& block) {
 
 }  // namespace
 
+std::string block_bound(const RunRef& run, ByteView key) {
+  return std::string(BlockKey(run, key).view());
+}
+
 int find_in_run(const RunRef& run, ByteView key, ByteView& record) {
   Cursor cursor(run.txn, run.database);
   if (const int code = seek_block(run, cursor, key); code != 0) return code;

@@ -28,6 +28,9 @@ struct RunEntry {
   std::size_t bytes() const { return key.size() + record.size(); }
 };
 
+// The first block from this key on is the only one of the run that can hold `key`.
+std::string block_bound(const RunRef& run, ByteView key);
+
 // Sets `record`, or returns MDB_NOTFOUND.
 int find_in_run(const RunRef& run, ByteView key, ByteView& record);
 

@@ -139,6 +139,30 @@ std::optional<std::string> Table::get(Space space, ByteView key) const {
   return found;
 }
 
+PageLoad Table::load(Space space, ByteView key, Lookup lookup) const {
+  if (lookup == Lookup::kExact &&
+      ((space == Space::kNow && key_index_.find(key)) || active_->find(space, key) != nullptr ||
+       (frozen_ != nullptr && frozen_->find(space, key) != nullptr))) {
+    return nullptr;
+  }
+  return base_.load(space, key, lookup);
+}
+
+void Table::load_all(Space space, std::span<const ByteView> keys) const {
+  for (const ByteView key : keys) {
+    if (!key.empty()) load(space, key);
+  }
+}
+
+// Each access to a cold backend can wait for the disk, so a slice holds fewer of them. The request
+// limits do not count this, because replicas differ in what they have in memory.
+void Table::count_backend_access() const {
+  constexpr std::size_t kColdAccessesPerSlice = 64;
+  if (!is_cold()) return;
+  const SlicedTask::Pin pin;
+  SlicedTask::count_work(SlicedTask::kSliceWork / kColdAccessesPerSlice);
+}
+
 std::optional<std::string> Table::get_from_base(Space space, ByteView key) const {
   // The frozen memtable hides every row that a running checkpoint changes.
   const bool remembers = recent_reads_ && (space == Space::kCell || space == Space::kTally);
@@ -146,6 +170,7 @@ std::optional<std::string> Table::get_from_base(Space space, ByteView key) const
     work_ += *known ? (*known)->size() : 0;
     return *known;
   }
+  count_backend_access();
   Result<std::optional<std::string>> found = base_.get(space, key);
   if (found && remembers) recent_reads_->add(space, key, *found);
   if (found && *found) {
@@ -253,6 +278,7 @@ void Table::scan_range(Space space, ByteView from, ByteView to, bool backwards,
     if (backwards) return scan_back_over(newer, older, space, from, to, visit, erased);
     scan_over(newer, older, space, from, to, visit, erased);
   };
+  count_backend_access();
   std::optional<ErasedRanges::Range> skipped;
   while (to.empty() || from < to) {
     if (Memtable::comes_in_order(space)) {

@@ -73,7 +73,11 @@ class Table {
     }
     active_->expect(space, keys);
     if (frozen_ != nullptr) frozen_->expect(space, keys);
+    if (is_cold()) load_all(space, keys);
   }
+  // See Base. A row that the table holds needs no load.
+  bool is_cold() const { return base_.is_cold(); }
+  PageLoad load(Space space, ByteView key, Lookup lookup = Lookup::kExact) const;
   // [from, to) ascending; `to` empty: to the end of the space. The table must not be changed by the
   // visitor.
   void scan(Space space, ByteView from, ByteView to, const Visitor& visit) const;
@@ -124,6 +128,8 @@ class Table {
 
  private:
   void begin_change();
+  void load_all(Space space, std::span<const ByteView> keys) const;
+  void count_backend_access() const;
   std::optional<ByteView> find_cached(Space space, ByteView key) const;
   const Memtable::Row* find(Space space, ByteView key) const;
   std::optional<std::string> get_from_base(Space space, ByteView key) const;

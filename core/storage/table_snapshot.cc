@@ -8,7 +8,7 @@
 namespace capstan {
 namespace {
 
-constexpr std::size_t kSnapshotRunRows = 16384;
+constexpr std::size_t kSnapshotRunRows = 8192;
 
 std::pair<Space, ByteView> snapshot_order(const ChangeRef& row) { return {row.space, row.key}; }
 

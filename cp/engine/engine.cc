@@ -23,6 +23,7 @@
 #include "cp/raft/mutants.h"
 #include "datatypes/data_expiry.h"
 #include "datatypes/element.h"
+#include "engine/row_loader.h"
 
 namespace capstan::cp {
 namespace {
@@ -72,6 +73,26 @@ std::size_t prefetch_puts(const Table& table, Reader commands) {
   }
   if (count > 1) table.expect(Space::kNow, std::span(keys).first(count));
   return count;
+}
+
+std::string value_key_of(ByteView row) {
+  Reader in(row);
+  read_head(in);
+  return history_key(read_tip(in).at);
+}
+
+// The disk can read the rows of an entry while the entry waits for its commit.
+void load_rows_of(const Table& table, const Entry& entry) {
+  if (entry.kind != EntryKind::kCommands || entry.bytes() == 0) return;
+  for (Reader in(*entry.data); in.ok() && !in.done();) {
+    const std::optional<Command> command = decode_command(in.bytes());
+    if (!command) return;
+    RowLoader loader(table, value_key_of);
+    const Overloaded add{[&](const PutView& put) { loader.add_key(put.key, put.prev_kv); },
+                         [&](const DeleteRangeRequest& erase) { loader.add(erase); },
+                         [&](const TxnRequest& txn) { loader.add(txn); }, [](const auto&) {}};
+    std::visit(add, command->body);
+  }
 }
 
 }  // namespace
@@ -159,6 +180,9 @@ bool Engine::State::admit(Message& message) {
   }
   entries.erase(unreadable, entries.end());
   space.trim(*append);
+  if (table.is_cold()) {
+    for (const Entry& entry : entries) load_rows_of(table, entry);
+  }
   return !entries.empty();
 }
 
@@ -530,6 +554,7 @@ void Engine::tick() { state_->tick(); }
 void Engine::submit(Request&& request, Answer answer) {
   state_->submit(std::move(request), std::move(answer));
 }
+RowLoader Engine::row_loader() const { return RowLoader(state_->table, value_key_of); }
 void Engine::end_turn() { state_->end_turn(); }
 
 std::unique_ptr<WatchStream> Engine::watch(WatchOptions options) {

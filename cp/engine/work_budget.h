@@ -1,6 +1,7 @@
 // Bounds the work of one turn, so that checkpoints and heartbeats keep up with large requests.
 //
-// A phase of a turn takes a mark, and yields when it has used a quarter of any request limit.
+// A phase of a turn takes a mark, and yields when it has used a quarter of any request limit. It
+// yields much sooner if its reads can wait for the disk.
 #pragma once
 
 #include <cstdint>
@@ -24,6 +25,8 @@ class WorkBudget {
   Mark mark() const { return {table_.work(), table_.bytes(), reply_bytes_}; }
   bool spent_since(const Mark& mark) const {
     constexpr std::uint64_t kShare = 4;
+    constexpr std::uint64_t kColdWork = 512 * std::uint64_t{1024};  // about 2,000 lookups
+    if (table_.is_cold() && table_.work() > mark.read + kColdWork) return true;
     return table_.work() > mark.read + limits_.read_bytes / kShare ||
            table_.bytes() > mark.written + limits_.write_bytes / kShare ||
            reply_bytes_ > mark.replied + limits_.reply_bytes / kShare;

@@ -19,7 +19,7 @@ capstan_stage(../server.toml "${root}/etc/capstan/server.toml" COPYONLY)
 capstan_stage(../../CHANGELOG.md "${doc}/NEWS" COPYONLY)
 capstan_stage(copyright "${doc}/copyright" COPYONLY)
 # The licence of embedded code must accompany every copy.
-foreach(package libjs-dygraphs liblua5.1-0-dev lua-bitop-dev lua-cjson-dev)
+foreach(package libjs-dygraphs liblmdb-dev liblua5.1-0-dev lua-bitop-dev lua-cjson-dev)
   file(READ /usr/share/doc/${package}/copyright notice)
   file(APPEND "${doc}/copyright"
     "\nThe program embeds code of ${package}, whose notice follows.\n\n${notice}")

@@ -11,7 +11,7 @@ namespace {
 
 constexpr char kAlphabet[] = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/";
 
-int value_of(char c) {
+constexpr int value_of(char c) {
   if (c >= 'A' && c <= 'Z') return c - 'A';
   if (c >= 'a' && c <= 'z') return c - 'a' + 26;
   if (c >= '0' && c <= '9') return c - '0' + 52;
@@ -19,6 +19,14 @@ int value_of(char c) {
   if (c == '/' || c == '_') return 63;
   return -1;
 }
+
+constexpr auto kBase64Values = [] {
+  std::array<std::int8_t, 256> values{};
+  for (std::size_t c = 0; c < values.size(); ++c) {
+    values[c] = static_cast<std::int8_t>(value_of(static_cast<char>(c)));
+  }
+  return values;
+}();
 
 }  // namespace
 
@@ -50,22 +58,23 @@ std::string base64_encoded(ByteView bytes) {
 
 std::optional<std::string> base64_decoded(std::string_view text) {
   text = text.substr(0, text.find_last_not_of("=\r\n") + 1);
-  std::string out;
-  out.reserve(text.size() / 4 * 3 + 2);
+  std::string out(text.size() / 4 * 3 + 2, '\0');
+  char* end = out.data();
   std::uint32_t bits = 0;
   int held = 0;
   for (char c : text) {
-    const int value = value_of(c);
+    const int value = kBase64Values[static_cast<unsigned char>(c)];
     if (value < 0 && (c == '\r' || c == '\n')) continue;
     if (value < 0) return std::nullopt;
     bits = (bits << 6) | static_cast<std::uint32_t>(value);
     held += 6;
     if (held >= 8) {
       held -= 8;
-      out.push_back(static_cast<char>(bits >> held));
+      *end++ = static_cast<char>(bits >> held);
     }
   }
   if (held == 6) return std::nullopt;  // one character is less than a byte
+  out.resize(static_cast<std::size_t>(end - out.data()));
   return out;
 }
 

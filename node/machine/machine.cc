@@ -241,7 +241,10 @@ void Machine::receive(MemberId from, PeerMessage message) {
 
 // Keys that come together are mostly of one keyspace.
 void Machine::expect(std::span<const ByteView> keys) const {
-  if (const ap::Engine* group = group_of(rules().of(keys.front()))) group->expect(keys);
+  const KeyspaceRule& rule = rules().of(keys.front());
+  if (const ap::Engine* group = group_of(rule)) return group->expect(keys);
+  if (!cold_.is_active()) return;
+  for (const ByteView key : keys) cold_.load_key(rule.group(), key);
 }
 
 std::unique_ptr<WatchStream> Machine::watch(WatchOptions options) {

@@ -39,6 +39,7 @@
 #include "node/machine/access_gate.h"
 #include "node/machine/address_update.h"
 #include "node/machine/backup_service.h"
+#include "node/machine/cold_requests.h"
 #include "node/machine/group_table.h"
 #include "node/machine/handover.h"
 #include "node/machine/lifecycle_driver.h"
@@ -192,10 +193,12 @@ class Machine {
 
   // ---- node/machine/machine_requests.cc
   struct Call;
-  // `waited`: for a change of mode that is over now.
-  Sequencing start(Request&& request, Answer answer, RequestObserver* observer, bool waited);
+  // `waited`: for a change of mode that is over now. `loaded`: it has waited for its rows.
+  Sequencing start(Request&& request, Answer answer, RequestObserver* observer, bool waited,
+                   bool loaded = false);
   std::optional<Refusal> check(const Request& request, Mode mode) const;
-  Sequencing wait(Request&& request, Answer answer, Wait until, bool for_keyspace);
+  Sequencing wait(Request&& request, Answer answer, Wait until, bool for_keyspace,
+                  bool for_rows = false);
   Sequencing admit(Call& call, const KeyspaceRule& rule, Request&& request, Answer answer,
                    bool waited);
   Sequencing dispatch(Call& call, const KeyspaceRule& rule, Request&& request, Answer answer);
@@ -232,6 +235,7 @@ class Machine {
   AddressUpdate address_update_{config_.engine, groups_, config_.new_address};
   PendingRequests pending_{config_.engine, {kPendingRequestsMax, config_.pending_bytes_max}};
   RequestLevels levels_{config_.consistency, config_.consistency_mode.value_or(config_.mode)};
+  ColdRequests cold_{groups_};
   WaitQueue waits_{config_.engine.name};
   mutable std::shared_ptr<const Catalog> catalog_;
   mutable std::array<std::uint64_t, 4> catalog_sources_ = {};  // their versions

@@ -90,8 +90,8 @@ struct Machine::Call {
   std::unique_ptr<std::string> session = {};  // the request's token, if the reply returns one
 };
 
-Sequencing Machine::start(Request&& request, Answer answer, RequestObserver* observer,
-                          bool waited) {
+Sequencing Machine::start(Request&& request, Answer answer, RequestObserver* observer, bool waited,
+                          bool loaded) {
   const std::shared_ptr<const Catalog> snapshot = catalog();
   auto [rule, misrouted] = route(*snapshot, request);
   const RequestBody& body = request.body;
@@ -135,6 +135,13 @@ Sequencing Machine::start(Request&& request, Answer answer, RequestObserver* obs
     return until ? wait(std::move(request), std::move(done), *until, true) : refuse(until.error());
   }
   if (auto why = check(request, rule.mode)) return refuse(*why);
+  // Only a permitted request may occupy the queue.
+  if (!loaded && cold_.is_active() && !request.caller.node_itself &&
+      !access_->denied(request.caller, body)) {
+    if (auto until = cold_.wait_for(rule.group(), request)) {
+      return wait(std::move(request), std::move(done), *std::move(until), waited, true);
+    }
+  }
   if (!misrouted) return admit(call, rule, std::move(request), std::move(done), waited);
   if (misrouted->reason != Reason::kNotSupported || !can_cross(body)) return refuse(*misrouted);
   read_across(snapshot->rules(), std::move(request), std::move(done), resubmit(),
@@ -146,10 +153,11 @@ Submit Machine::resubmit() {
   return [this](Request&& request, Answer then) { submit(std::move(request), std::move(then)); };
 }
 
-Sequencing Machine::wait(Request&& request, Answer answer, Wait until, bool for_keyspace) {
-  const auto resume = [this, for_keyspace](Request&& woken, Answer then) {
+Sequencing Machine::wait(Request&& request, Answer answer, Wait until, bool for_keyspace,
+                         bool for_rows) {
+  const auto resume = [this, for_keyspace, for_rows](Request&& woken, Answer then) {
     if (config_.engine.wants_turn) config_.engine.wants_turn(0);  // the Raft group's turn has ended
-    start(std::move(woken), std::move(then), nullptr, for_keyspace);
+    start(std::move(woken), std::move(then), nullptr, for_keyspace, for_rows);
   };
   waits_.add(std::move(request), std::move(answer), std::move(until), resume);
   return Sequencing::kNone;
@@ -343,10 +351,14 @@ void Machine::run_batch(Caller&& caller, Epoch epoch, CommandBatch& batch,
   ap::BatchRun run(*replica, caller);
   BatchTickets tickets(pending_,
                        {{.began = now().monotonic}, observer, rule.mode, rule.epoch, levels});
+  const bool is_cold = cold_.is_active();
   for (; command != nullptr; command = batch.next()) {
     const BorrowedCommand current = *command;
     const std::optional<std::size_t> bytes = checks.accept(current, batch_command_);
     if (!bytes || !pending_.has_room(*bytes)) break;
+    const DataRequest* const data =
+        current.kind == BorrowedCommand::Kind::kData ? &batch_command_ : nullptr;
+    if (is_cold && !cold_.load_key(rule.group(), current.key(), data)) break;
     const ap::BatchRun::Effect effect = run.run(current, batch_command_, batch);
     if (effect == ap::BatchRun::Effect::kDeclined) break;
     tickets.add(current, effect == ap::BatchRun::Effect::kWrote, *bytes);

@@ -24,6 +24,10 @@ CAPSTAN_NODE_MUTANT(founding_rows_kept);         // it keeps the keys that have 
 CAPSTAN_NODE_MUTANT(request_ids_move_late);      // a retry right after a switch applies again
 CAPSTAN_NODE_MUTANT(version_store_not_retried);  // a failed write of the cluster version is final
 
+// Rows that are not in memory
+CAPSTAN_NODE_MUTANT(cold_rows_not_awaited);   // a request reads them on the event loop
+CAPSTAN_NODE_MUTANT(cold_request_overtaken);  // a later write of its connection runs first
+
 // Orphans and misrouted writes
 CAPSTAN_NODE_MUTANT(orphan_ttl_dropped);      // an excluded member does not report its TTLs
 CAPSTAN_NODE_MUTANT(orphan_delete_dropped);   // nor its delete of another member's orphan

@@ -101,7 +101,7 @@ class Installation(unittest.TestCase):
 
         fields = dict(re.findall(r"^(\w+): (.*)$", (control / "control").read_text(), re.M))
         self.assertEqual(self.output(program, "version"), f"capstan {fields['Version']}\n")
-        for name in ("adduser", "procps", "libc6", "liblmdb0", "libssl3", "libsystemd0", "libuv1"):
+        for name in ("adduser", "procps", "libc6", "libssl3", "libsystemd0", "libuv1"):
             self.assertIn(name, fields["Depends"])
         self.assertEqual((control / "conffiles").read_text(), "/etc/capstan/server.toml\n")
         for script in ("postinst", "prerm", "postrm"):

@@ -2,6 +2,7 @@
 
 import hashlib
 import mmap
+import os
 import re
 import socket
 from pathlib import Path
@@ -63,7 +64,10 @@ def runs_survive_a_crash_a_backup_and_a_join(cluster, placement):
     fill(node, placement)
     changes = change_scattered_keys(node, placement)
     assert has_written_runs(node, placement)
-    cluster.crash_and_restart()
+    with open(node.store(placement) / "base.lmdb", "rb") as backend:
+        cluster.kill()
+        os.posix_fadvise(backend.fileno(), 0, 0, os.POSIX_FADV_DONTNEED)  # as after a reboot
+    cluster.start()
     check(node, placement, changes)
 
     backup = cluster.directory / "backup"

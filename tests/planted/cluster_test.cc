@@ -12,6 +12,7 @@
 #include "node/lifecycle/mutants.h"
 #include "node/machine/mutants.h"
 #include "tests/sim/ap_scenarios.h"
+#include "tests/sim/cold_row_scenarios.h"
 #include "tests/sim/keyspace_scenarios.h"
 #include "tests/sim/level_scenarios.h"
 #include "tests/sim/redelivery_scenarios.h"
@@ -89,6 +90,15 @@ TEST_CASE("cluster mutants: a stopping member waits for a long sync") {
 
 TEST_CASE("cluster mutants: a fenced founding group serves no reads") {
   check_scenario_catches(node::mutants::default_fence_ignored, fenced_founder_reads);
+}
+
+TEST_CASE("cluster mutants: a request waits for its cold rows, in order") {
+  for (const Mode mode : {Mode::kCp, Mode::kAp}) {
+    check_scenario_catches(node::mutants::cold_rows_not_awaited,
+                           [mode] { return hot_read_passes_cold_reads(mode); });
+    check_scenario_catches(node::mutants::cold_request_overtaken,
+                           [mode] { return writes_keep_their_order(mode); });
+  }
 }
 
 TEST_CASE("cluster mutants: a write waits for its decision") {

@@ -94,6 +94,8 @@ const Switch kSwitches[] = {
     CAPSTAN_SWITCH(ap::mutants, blind_delete),
     CAPSTAN_SWITCH(node::mutants, cp_session_ignored),
     CAPSTAN_SWITCH(node::mutants, token_not_advanced),
+    CAPSTAN_SWITCH(node::mutants, cold_rows_not_awaited),
+    CAPSTAN_SWITCH(node::mutants, cold_request_overtaken),
     CAPSTAN_SWITCH(node::mutants, default_fence_ignored),
     CAPSTAN_SWITCH(node::mutants, founding_rows_kept),
     CAPSTAN_SWITCH(ap::mutants, restored_replica_votes),

@@ -40,6 +40,7 @@ const std::map<std::string, bool Options::*> kOptionFlags = {
     {"rot", &Options::rot},
     {"scripts", &Options::scripts},
     {"salvage_crash", &Options::salvage_crash},
+    {"cold_rows", &Options::cold_rows},
     {"held_retries", &Options::held_retries},
     {"slow_process", &Options::slow_process},
     {"stall", &Options::stall},

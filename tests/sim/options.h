@@ -83,6 +83,7 @@ struct Options {
   bool levels = false;     // the workload of level_run.cc replaces all others; never drawn
   bool scripts = false;        // tests/sim/script_users.h; never drawn
   bool salvage_crash = false;  // AP: a power loss follows the restore of salvaged rows; never drawn
+  bool cold_rows = false;      // the page cache keeps losing the rows; never drawn
   bool held_retries = false;   // increments are retried often, behind quorum reads; never drawn
   int spares = 0;          // machines beyond the first members
   bool backups = false;    // CP: somebody takes them

@@ -492,6 +492,7 @@ void SimNode::turn() {
   in_turn_ = true;
   machine()->begin_turn(clock(self().wall_offset));
   shorten_ap_slices();
+  if (options_.cold_rows) run_page_cache();
   if (has_ap_job(*machine())) counters_.add(idle() ? "AP job resumed" : "input during an AP job");
   take_inbox(options_.turn_max);
   if (!idle()) counters_.add("turn left work waiting");
@@ -517,6 +518,17 @@ void SimNode::shorten_ap_slices() {
   if (xxh3("short slices", world_.seed()) % 4 != 0) return;
   for (const node::ReplicationGroup& group : machine()->groups().all()) {
     if (ap::Engine* engine = group.ap()) engine->set_first_slice(1 + world_.rng.nodes.below(24));
+  }
+}
+
+void SimNode::run_page_cache() {
+  for (const node::ReplicationGroup& group : machine()->groups().all()) {
+    auto& backend = static_cast<MemoryBase&>(group.store->base());
+    if (backend.is_loading() && world_.rng.nodes.chance(0.7)) {
+      counters_.add("cold rows loaded");
+      backend.finish_loads();
+    }
+    if (world_.rng.nodes.chance(0.02)) backend.evict();
   }
 }
 

@@ -39,6 +39,7 @@ struct PipelineNode final : RequestObserver {
   std::string run(const std::string& commands, Micros time = kSecond) {
     node.post([&] { client.session->receive(commands); });
     for (; time > 0; time -= kTick) {
+      for (auto& [id, base] : node.bases) base.finish_loads();
       node.post([this] { replies += client.hear(); });
       node.run_until([] { return false; }, kTick);
     }
@@ -152,6 +153,25 @@ TEST_CASE("command batch: replies and metrics equal those of single requests") {
     CHECK(batched.client.session->account().usage().total() == 0);
     CHECK(batched.client.session->requests_in_flight() == 0);
     CHECK(batched.node.machine().pending() == 0);
+  }
+}
+
+TEST_CASE("command batch: a pipeline gives the same replies if its rows are not in memory") {
+  for (const Mode mode : {Mode::kAp, Mode::kCp}) {
+    PipelineNode cold(mode), warm(mode);
+    for (PipelineNode* each : {&cold, &warm}) {
+      each->create("a/", Mode::kAp, MergeRule::kLww);
+      each->create("c/", Mode::kCp, MergeRule::kNone);
+    }
+    Rng rng(2);
+    for (int round = 0; round < 100; ++round) {
+      for (auto& [id, base] : cold.node.bases) base.evict();
+      const std::string pipeline = random_pipeline(rng);
+      INFO("round ", round, ": ", pipeline);
+      REQUIRE(cold.run(pipeline, 4 * kSecond) == warm.run(pipeline, 4 * kSecond));
+    }
+    CHECK(cold.client.handler.handled > warm.client.handler.handled);  // batches ended early
+    CHECK((cold.counts == warm.counts));
   }
 }
 

@@ -1,0 +1,49 @@
+// Loads the rows that a request is likely to read, so that the request need not wait for the disk
+// on the event loop. It covers the named keys with their TTLs, the named elements of a collection,
+// and the start of a range. It changes no row.
+//
+// One row can lead to another. The caller therefore asks again after a load, until none is needed.
+#pragma once
+
+#include <cstddef>
+#include <string>
+
+#include "core/api/request.h"
+#include "core/storage/table.h"
+
+namespace capstan {
+
+class RowLoader {
+ public:
+  // Maps a row of Space::kNow to the key of its value in Space::kHistory.
+  using ValueKey = std::string (*)(ByteView row);
+
+  // Without `value_key`, the table is that of an AP replica.
+  explicit RowLoader(const Table& table, ValueKey value_key = nullptr)
+      : table_(table), value_key_(value_key) {}
+
+  void add(const RequestBody& body);
+  void add(const TxnRequest& txn);
+  void add_key(ByteView key, bool reads_value, const DataRequest* request = nullptr);
+  // The load that was started last. It is null if all rows are in memory.
+  const PageLoad& last() const { return last_; }
+
+ private:
+  static constexpr std::size_t kLookupsMax = 1024;  // bounds the time for a large request
+
+  template <class Operation>
+  void add_operation(const Operation& operation);
+  void add_range(const KeyRange& range, bool reads_values);
+  void add_collections(ByteView key, const DataRequest* request);
+  void add_row(ByteView name, bool reads_value);
+  // Returns true if the row can be read now.
+  bool load(Space space, ByteView key, Lookup lookup = Lookup::kExact);
+  Space row_space() const { return value_key_ != nullptr ? Space::kNow : Space::kCell; }
+
+  const Table& table_;
+  ValueKey value_key_;
+  std::size_t lookups_left_ = kLookupsMax;
+  PageLoad last_;
+};
+
+}  // namespace capstan
