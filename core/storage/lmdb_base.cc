@@ -58,6 +58,7 @@ constexpr std::size_t kUnmapSlice = 16 * 1024 * 1024;
 // A backend is cold from a read that finds a page missing, until so many reads have found none.
 constexpr std::uint64_t kColdReads = 100'000;
 constexpr std::uint64_t kReadsPerSample = 64;
+constexpr std::size_t kLoadedKeys = 16384;
 
 // One opening of the file.
 struct Opened : Layout {
@@ -179,6 +180,7 @@ class LmdbBase final : public Base {
   mutable int reading_ = 0;  // scans nest: a visitor may read
   mutable std::uint64_t reads_ = 0, cold_until_ = 0;
   mutable PageLoader loader_;
+  mutable std::vector<std::uint64_t> loaded_keys_;  // the hashes of lookups that need no load
   std::optional<RunPolicy> policy_;
   std::uint64_t shadowed_bytes_ = 0;
   std::atomic<std::uint64_t> last_commit_ = 0;
@@ -434,10 +436,18 @@ void LmdbBase::sample_read(Space space, ByteView key, Lookup lookup) const {
 PageLoad LmdbBase::load(Space space, ByteView key, Lookup lookup) const {
   const Reading reading(*this);
   if (!reading.status()) return nullptr;  // the read reports the error
+  // A request asks several times on its way. Results expire, because pages can be evicted.
+  loaded_keys_.resize(kLoadedKeys);
+  const std::uint64_t age = reads_ / kLoadedKeys + mdb_txn_id(reader_->txn());
+  const std::uint64_t hash = xxh3(key, age * kSpaces + std::to_underlying(space)) +
+                             (lookup == Lookup::kExact ? 0 : 1);
+  std::uint64_t& slot = loaded_keys_[hash % kLoadedKeys];
+  if (slot == hash) return nullptr;
   PageLoad last;
   for (const FileExtent pages : missing_pages(space, key, lookup)) {
     last = loader_.load(file_->fd, pages);
   }
+  if (last == nullptr) slot = hash;
   return last;
 }
 

@@ -91,7 +91,8 @@ void Residency::read_ahead(std::uint64_t root, ByteView key) {
   std::uint64_t bytes = 0;
   const auto add = [&](std::optional<FileExtent> extent) {
     if (extent) extents.push_back(*extent);
-    if (extent) bytes += extent->bytes;
+    // The reader passes a large value in one step.
+    if (extent) bytes += std::min(extent->bytes, kReadAheadBytes / 4);
   };
   const auto add_values = [&](const Position& from) {
     for (std::size_t i = from.node; i < from.page.nodes() && bytes < kReadAheadBytes; ++i) {

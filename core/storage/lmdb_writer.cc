@@ -84,6 +84,15 @@ void read_old_row(const TxnReader& reader, const ChangeRef& change) {
   }
 }
 
+std::uint64_t filter_bytes(const RunManifest& manifest) {
+  std::uint64_t bytes = 0;
+  for (std::uint8_t i = 0; i < std::to_underlying(Space::kCount); ++i) {
+    for (const RunInfo& run : manifest.of(Space{i}))
+      bytes += RunFilter::bytes_for(run.rows, run.level);
+  }
+  return bytes;
+}
+
 Status status_of(const char* call, int code) { return code == 0 ? Status() : failed(call, code); }
 
 // Takes records from the fronts of several runs, in key order.
@@ -317,7 +326,7 @@ Status TxnWriter::write_run(Space space, std::span<ChangeRef> puts, std::uint64_
     });
   }
   RunInfo info{.id = manifest_.take_id(), .rows = puts.size(), .shadowed_bytes = shadowed_bytes};
-  auto filter = std::make_shared<RunFilter>(puts.size());
+  auto filter = std::make_shared<RunFilter>(puts.size(), info.level);
   RunAppender run(reader_.run(space, info.id));
   std::array<char, kRunRecordBytesMax> record;
   for (std::size_t i = 0; i < puts.size(); ++i) {
@@ -338,7 +347,7 @@ Status TxnWriter::write_run(Space space, std::span<ChangeRef> puts, std::uint64_
 // Runs move into the tree when their filters take too much memory, or when a third of the space
 // consists of replaced records.
 Status TxnWriter::plan_merges_into_trees(const RunPolicy& policy, bool all) {
-  all |= manifest_.total(&RunInfo::rows) * RunFilter::kBitsPerKey / 8 > policy.filter_bytes_max;
+  all |= filter_bytes(manifest_) > policy.filter_bytes_max;
   for (std::uint8_t i = 0; i < std::to_underlying(Space::kCount); ++i) {
     const Space space{i};
     if (manifest_.of(space).empty()) continue;
@@ -378,7 +387,7 @@ Status TxnWriter::merge(const RunPolicy& policy, bool into_trees) {
   RunInfo& output = *std::ranges::find(runs, merge->target, &RunInfo::id);
   const bool starts = reader_.manifest().find(output.id) == nullptr;
   const std::shared_ptr<RunFilter> filter =
-      starts ? std::make_shared<RunFilter>(manifest_.final_rows(space, output))
+      starts ? std::make_shared<RunFilter>(manifest_.final_rows(space, output), output.level)
              : filters_.find(output.id);
   code = move_into_run(inputs, reader_.run(space, output.id), output, *filter, policy.step_bytes);
   filters_.publish(output.id, filter);

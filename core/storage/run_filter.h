@@ -21,9 +21,14 @@ namespace capstan::lmdb {
 // cache line. One thread may add keys while others query.
 class RunFilter {
  public:
-  static constexpr std::uint64_t kBitsPerKey = 12;  // under 1% false positives
+  // A false positive costs a page read in a run of any size. The small runs of the first levels
+  // therefore get more bits. 12 bits give under 1%.
+  static std::uint64_t bytes_for(std::uint64_t keys, std::uint64_t level) {
+    return keys * (level < 2 ? 18 : 12) / 8;
+  }
 
-  explicit RunFilter(std::uint64_t keys) : lines_(keys * kBitsPerKey / (8 * sizeof(Line)) + 1) {}
+  RunFilter(std::uint64_t keys, std::uint64_t level)
+      : lines_(bytes_for(keys, level) / sizeof(Line) + 1) {}
 
   static std::uint64_t hash(ByteView key) { return xxh3(key); }
 

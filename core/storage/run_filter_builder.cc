@@ -11,7 +11,7 @@ Result<bool> RunFilterBuilder::step(const TxnReader& reader, RunFilters& filters
     for (const RunInfo& run : reader.manifest().of(space)) {
       if (filters.find(run.id) != nullptr) continue;
       if (std::exchange(run_, run.id) != run.id) {
-        filter_ = std::make_shared<RunFilter>(reader.manifest().final_rows(space, run));
+        filter_ = std::make_shared<RunFilter>(reader.manifest().final_rows(space, run), run.level);
         resume_at_.clear();
       }
       const Status extended = extend(reader, reader.run(space, run.id), filters, step_bytes);

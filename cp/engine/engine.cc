@@ -21,6 +21,7 @@
 #include "cp/engine/engine_state.h"
 #include "cp/engine/records.h"
 #include "cp/raft/mutants.h"
+#include "cp/state/value_key.h"
 #include "datatypes/data_expiry.h"
 #include "datatypes/element.h"
 #include "engine/row_loader.h"
@@ -73,12 +74,6 @@ std::size_t prefetch_puts(const Table& table, Reader commands) {
   }
   if (count > 1) table.expect(Space::kNow, std::span(keys).first(count));
   return count;
-}
-
-std::string value_key_of(ByteView row) {
-  Reader in(row);
-  read_head(in);
-  return history_key(read_tip(in).at);
 }
 
 // The disk can read the rows of an entry while the entry waits for its commit.

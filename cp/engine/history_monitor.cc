@@ -4,8 +4,8 @@
 #include <cstddef>
 #include <utility>
 
-#include "core/api/key_range.h"
 #include "core/util/trace.h"
+#include "cp/state/value_key.h"
 
 namespace capstan::cp {
 namespace {
@@ -14,7 +14,7 @@ constexpr std::uint64_t kMebibyte = 1 << 20;
 constexpr std::uint64_t kMonitoredStoreBytesMin = 128 * kMebibyte;
 constexpr std::uint64_t kStoredPerLiveByteMax = 10;
 constexpr std::uint64_t kLiveRowOverheadBytes = 128;  // headers, index entries and page slack
-constexpr std::size_t kMeasuredRowsPerTick = 64;
+constexpr std::size_t kMeasuredRowsPerTick = 64, kMeasuredLoadsPerTick = 4;
 constexpr std::uint64_t kMeasuredBytesPerTick = 256 << 10;
 constexpr Micros kMeasurementInterval = 3600 * kSecond;
 
@@ -45,23 +45,28 @@ bool HistoryMonitor::is_due(std::uint64_t stored_bytes) const {
   return high - low > stored_bytes_ / 8 || ctx_.since(started_at_) >= kMeasurementInterval;
 }
 
+// Reads the backend, because a scan of the table would sort the memtable. A request for a damaged
+// row reports the error.
 void HistoryMonitor::measure_some() {
-  // A scan would sort the rows of a large write, and step over those that it erased, in one piece.
-  const Table& table = ctx_.table;
-  const bool awaits_checkpoint =
-      table.freezing() || table.bytes() > ctx_.config.checkpoint_table_bytes;
-  if (awaits_checkpoint || !table.prepare_scan(Space::kNow)) return;
+  const Base& base = ctx_.base;
   const std::uint64_t bytes_end = live_bytes_ + kMeasuredBytesPerTick;
-  std::size_t rows = 0;
-  const KeyBounds rest = KeyBounds::between(std::exchange(next_row_, {}).value_or(""), "");
-  ctx_.machine.mvcc().each(rest, Mvcc::Values::kRead, [&](const KeyValue& kv) {
+  const std::string from = std::exchange(next_row_, {}).value_or("");
+  std::size_t rows = 0, loads = 0;
+  const Status scanned = base.scan(Space::kNow, from, {}, [&](ByteView key, ByteView row) {
+    const std::string value_key = value_key_of(row);
+    if (base.is_cold() && base.load(Space::kHistory, value_key, Lookup::kExact)) ++loads;
+    const bool is_spent = ++rows > kMeasuredRowsPerTick || live_bytes_ >= bytes_end;
+    if (is_spent || loads > 0) {
+      if (!next_row_) next_row_ = key;
+      return !is_spent && loads < kMeasuredLoadsPerTick;
+    }
+    const auto change = base.get(Space::kHistory, value_key).value_or(std::nullopt);
     // The name of a row is stored in the index and in the history.
-    live_bytes_ += kLiveRowOverheadBytes + 2 * kv.key.size() + kv.value.size();
-    if (++rows < kMeasuredRowsPerTick && live_bytes_ < bytes_end) return true;
-    next_row_ = kv.key + '\0';
-    return false;
+    live_bytes_ += kLiveRowOverheadBytes + 2 * key.size();
+    if (change) live_bytes_ += decode_change(*change).value.size();
+    return true;
   });
-  if (live_bytes_ > stored_bytes_ / kStoredPerLiveByteMax) {
+  if (!scanned || live_bytes_ > stored_bytes_ / kStoredPerLiveByteMax) {
     next_row_.reset();
     set_warning({});
   } else if (!next_row_) {

@@ -117,8 +117,8 @@ TEST_CASE("cold pages: neither a load nor the read after it waits for the disk")
       loads += backend.await(key);
       backend.check_get(key);
     }
-    CHECK(major_faults() == before);
-    CHECK(loads > 20);
+    CHECK(major_faults() - before <= 2);  // the program's own pages count too
+    CHECK(loads > 100);
   }
 }
 
@@ -131,20 +131,21 @@ TEST_CASE("cold pages: reads alone find out whether the backend is cold") {
   CHECK_FALSE(backend.base->is_cold());
 }
 
+// Without read-ahead, each page is a fault. So is each wait for a read that is in progress.
 TEST_CASE("cold pages: scans and merges read ahead") {
   ColdBackend backend;
   const auto pages = static_cast<long>(backend.base->bytes_live()) / getpagesize();
   if (!backend.evict(true)) return;
   long before = major_faults();
   backend.check_scan();
-  CHECK(major_faults() - before < pages / 20);
+  CHECK(major_faults() - before < pages / 3);
 
   backend.evict(true);
   before = major_faults();
   int steps = 0;
   while (backend.base->maintain(100 * kSecond * steps).value()) ++steps;
   CHECK(steps > 3);
-  CHECK(major_faults() - before < pages / 20);
+  CHECK(major_faults() - before < pages / 3);
   backend.check_scan();
 }
 

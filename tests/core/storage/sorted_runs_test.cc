@@ -329,7 +329,7 @@ TEST_CASE("run manifest: it survives encoding, and every changed byte is detecte
 
 TEST_CASE("run filter: it has no false negatives and under 1% false positives") {
   constexpr int kKeys = 20'000;
-  lmdb::RunFilter filter(kKeys);
+  lmdb::RunFilter filter(kKeys, 2);
   const auto hash = [](int i) { return lmdb::RunFilter::hash(std::to_string(i)); };
   for (int i = 0; i < kKeys; ++i) filter.add(hash(i));
   int found = 0, false_positives = 0;
