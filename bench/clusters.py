@@ -46,7 +46,7 @@ def metrics(port: int) -> dict[str, float]:
     with contextlib.closing(http.client.HTTPConnection(HOST, port, timeout=PATIENCE)) as connection:
         connection.request("GET", "/metrics")
         text = connection.getresponse().read().decode()
-    return {name: float(value) for name, value in re.findall(r"^(\w+) (\S+)$", text, re.MULTILINE)}
+    return {name: float(value) for name, value in re.findall(r"(?m)^(\w\S*) (\S+)$", text)}
 
 
 def generate(program: str, port: int, *flags: str) -> list[Json]:

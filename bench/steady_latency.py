@@ -26,7 +26,8 @@ from tables import Json, number, table
 SYSTEMS = {"cp": "CP", "ap": "AP", "etcd": "etcd"}
 KEYS, PEAK_SECONDS, WARMUP_SECONDS = 1_000_000, 20, 1
 PROBE_SECONDS, STALL_MS = 0.005, 50
-LOOP_MAX = "capstan_loop_iteration_max_seconds"
+LOOP_MAX, LOOP = "capstan_loop_iteration_max_seconds", "capstan_loop_iteration_seconds"
+LOOP_BUCKETS = {"over_33_ms": "0.032768", "over_66_ms": "0.065536"}
 
 
 def probe(core: int, begin: float, seconds: int) -> dict[int, float]:
@@ -76,6 +77,14 @@ def merged_runs(node: Node) -> int:
     return next_id - first_id - len(fields) // fields_per_run
 
 
+def slow_iterations(system: str, nodes: Sequence[Node]) -> dict[str, float]:
+    if system == "etcd":
+        return {}
+    seen = [metrics(node.port) for node in nodes]
+    return {name: sum(x[f"{LOOP}_count"] - x[f'{LOOP}_bucket{{le="{bound}"}}'] for x in seen)
+            for name, bound in LOOP_BUCKETS.items()}
+
+
 def background_work(system: str, nodes: Sequence[Node]) -> Json:
     seen = [metrics(node.port) for node in nodes]
     if system == "etcd":
@@ -113,14 +122,17 @@ def run(system: str, program: str, seconds: int, keys: int, rate: int) -> Json:
                            f"--warmup={WARMUP_SECONDS}s", "--every=1s")
         begin = time.monotonic() + WARMUP_SECONDS
         probes = [pool.submit(probe, core, begin, seconds) for core in cores]
-        time.sleep(WARMUP_SECONDS + seconds / 2)
+        time.sleep(WARMUP_SECONDS)
+        before = slow_iterations(system, nodes)
+        time.sleep(seconds / 2)
         backup = back_up(system, program, nodes[0])
         *parts, result = load.result()
         delays = {at: max(each.result().get(at, 0) for each in probes) for at in range(seconds)}
+        slow = {name: x - before[name] for name, x in slow_iterations(system, nodes).items()}
         work = background_work(system, nodes)
     print_worst("slowest puts", {int(x["from"]): x["latency"]["max_us"] / 1000 for x in parts})
     print_worst("host stalls", delays)
-    return {**result, **backup, **work, "system": system, "parts": parts,
+    return {**result, **backup, **work, **slow, "system": system, "parts": parts,
             "probe_ms": list(delays.values())}
 
 
@@ -145,7 +157,8 @@ def render(results: Json) -> str:
         "p50 / p99 ms": lambda x: latencies(x, "p50", "p99"),
         "p99.9 / max ms": lambda x: latencies(x, "p999", "max"),
         "Unsent / failed / unknown": lambda x: counts(x, "never_sent", "failed", "unknown"),
-        "Longest loop iteration, ms": lambda x: counts(x, "loop_ms"),
+        "Loop iterations over 33 / 66 ms": lambda x: counts(x, *LOOP_BUCKETS),
+        "Longest, including startup, ms": lambda x: counts(x, "loop_ms"),
         f"Host stalls over {STALL_MS} ms / max ms":
             lambda x: f"{sum(ms > STALL_MS for ms in x['probe_ms'])} / {max(x['probe_ms']):.0f}",
         "Checkpoints / runs merged": lambda x: counts(x, "checkpoints", "merged_runs"),
