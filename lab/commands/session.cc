@@ -118,7 +118,7 @@ std::optional<int> Session::run(const std::vector<std::string>& words) {
 int Session::start(const std::vector<std::string>& words, const std::string& endpoints) const {
   std::fflush(stdout);
   std::vector<std::string> arguments = words;
-  arguments.insert(arguments.begin(), own_executable());
+  arguments.insert(arguments.begin(), surviving_path(own_executable()));
   // The first of two that have the same name counts.
   std::vector<std::string> variables = {"CAPSTAN_ENDPOINTS=" + endpoints,
                                         "CAPSTAN_LAB_TOKEN=" + options_.lab_token};

@@ -10,6 +10,7 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
+#include <algorithm>
 #include <atomic>
 #include <cerrno>
 #include <csignal>
@@ -76,7 +77,9 @@ class BoundSocket {
 
 Result<std::unique_ptr<ChildProcess>> ChildProcess::start(const std::vector<std::string>& args,
                                                           const std::string& output_path) {
-  const std::vector<char*> argv = exec_array(args);
+  std::vector<std::string> words(args.size());  // the program may be the argument of a wrapper
+  std::ranges::transform(args, words.begin(), surviving_path);
+  const std::vector<char*> argv = exec_array(words);
   std::vector<char*> envp;
   for (char** variable = environ; *variable != nullptr; ++variable) {
     const std::string_view text = *variable;
@@ -203,8 +206,19 @@ std::vector<char*> exec_array(const std::vector<std::string>& strings) {
 }
 
 std::string own_executable() {
+  // The link changes when the file is renamed or deleted.
+  static const std::string path = [] {
+    std::error_code error;
+    return std::filesystem::read_symlink("/proc/self/exe", error).string();
+  }();
+  return path;
+}
+
+std::string surviving_path(const std::string& word) {
+  if (word.empty() || word != own_executable()) return word;
   std::error_code error;
-  return std::filesystem::read_symlink("/proc/self/exe", error).string();
+  if (std::filesystem::equivalent(word, "/proc/self/exe", error)) return word;
+  return std::filesystem::canonical("/proc/self", error) / "exe";
 }
 
 std::string program_on_path(const std::string& name) {

@@ -84,6 +84,9 @@ bool write_file(const std::string& path, const std::string& text);
 std::vector<char*> exec_array(const std::vector<std::string>& strings);
 // The path of the running program; empty if it is unknown.
 std::string own_executable();
+// Returns `word`, unless it is own_executable() and that file has been replaced or deleted. The
+// result is then a path under which child processes can still execute the running program.
+std::string surviving_path(const std::string& word);
 // The path of a program in PATH; empty if there is none.
 std::string program_on_path(const std::string& name);
 // "2 cores, Linux 6.1.0"
