@@ -87,9 +87,14 @@ std::string DiskSpace::problem() const {
     text += "; a volume of " + std::to_string(total_bytes_) +
             " bytes can never hold this reserve and the WAL (--wal-segment-bytes), so lower "
             "these settings or enlarge the volume";
+  } else if (!backend_fits_) {
+    text +=
+        "; a checkpoint does not fit on the disk or in the address space, and deletes free no "
+        "space until it does";
+  } else if (!wal_fits_) {
+    text += "; the file system reports no space for the WAL";
   } else if (reserve_free_) {
-    text += backend_fits_ ? "; the spare WAL segments (--wal-segment-bytes) are not allocated yet"
-                          : "; a checkpoint does not fit on the disk or in the address space";
+    text += "; the spare WAL segments (--wal-segment-bytes) are not allocated yet";
   }
   return text;
 }

@@ -109,9 +109,11 @@ struct DiskThread::Shared {
   // False: the disk is full and we are stopping.
   bool write_batch(std::vector<Append> batch);
   bool write_group(std::span<const Record> group, std::uint64_t& position);
-  void sync_log();
+  bool sync_log();
+  // Repeats `attempt` while it fails for lack of space. False: we are stopping.
+  bool retry_until_fits(const char* what, const auto& attempt);
   void recycle();
-  void housekeeping(bool idle);
+  bool housekeeping(bool idle);
   void check_space();
   Clock::time_point next_deadline() const;
 
@@ -193,9 +195,12 @@ void DiskThread::Shared::disk_loop() {
     if (!idle && !write_batch(std::move(batch))) break;  // later records would follow a hole
     recycle();
     if (stop && idle) break;
-    housekeeping(idle);
+    if (!housekeeping(idle)) break;
     wal_bytes = wal->bytes();
     wal_busy_since = 0;
+  }
+  if (unsynced && options.durability == Durability::kInterval) {  // these writes were acknowledged
+    if (Status synced = wal->sync(); !synced) disk_failed("closing the WAL", synced.error());
   }
   // A full disk may leave the last group without its seal; it was not acknowledged without a sync.
   fitted("closing the WAL", wal->seal());
@@ -245,20 +250,11 @@ bool DiskThread::Shared::write_batch(std::vector<Append> batch) {
   return flush();
 }
 
-bool DiskThread::Shared::write_group(std::span<const Record> group, std::uint64_t& position) {
-  if (const Micros now = micros_of(Clock::now()); now < slow_until) {
-    std::this_thread::sleep_for(microseconds(std::min<Micros>(slow_by, slow_until - now)));
-  }
+bool DiskThread::Shared::retry_until_fits(const char* what, const auto& attempt) {
   for (;;) {
-    Result<std::uint64_t> appended = wal->append(group);
-    space.wal_written(*wal, appended.has_value());
-    if (appended) {
-      position = *appended;
-      break;
-    }
-    if (appended.error().code != ErrorCode::kNoSpace) {
-      disk_failed("writing the WAL", appended.error());
-    }
+    const bool fits = fitted(what, attempt());
+    space.wal_written(*wal, fits);
+    if (fits) return true;
     wal_busy_since = 0;
     {
       std::unique_lock lock(mutex);
@@ -269,11 +265,22 @@ bool DiskThread::Shared::write_group(std::span<const Record> group, std::uint64_
     recycle();  // a checkpoint may have made room meanwhile
     check_space();
   }
+}
+
+bool DiskThread::Shared::write_group(std::span<const Record> group, std::uint64_t& position) {
+  if (const Micros now = micros_of(Clock::now()); now < slow_until) {
+    std::this_thread::sleep_for(microseconds(std::min<Micros>(slow_by, slow_until - now)));
+  }
+  Result<std::uint64_t> appended;
+  if (!retry_until_fits("writing the WAL", [&] { return appended = wal->append(group); })) {
+    return false;
+  }
+  position = *appended;
   last_write = Clock::now();
   wal_busy_since = micros_of(last_write);
   if (!unsynced) unsynced_since = last_write;
   unsynced = unsealed = true;
-  if (options.durability == Durability::kSync) sync_log();
+  if (options.durability == Durability::kSync && !sync_log()) return false;
   std::size_t bytes = 0;
   for (const Record& record : group) bytes += Wal::record_bytes(record);
   queued_bytes -= bytes;
@@ -298,27 +305,32 @@ void DiskThread::Shared::recycle() {
   released = below;
 }
 
-void DiskThread::Shared::sync_log() {
+bool DiskThread::Shared::sync_log() {
   const Clock::time_point start = Clock::now();
-  if (Status synced = wal->sync(); !synced) disk_failed("syncing the WAL", synced.error());
+  if (!retry_until_fits("syncing the WAL", [this] { return wal->sync(); })) return false;
   unsynced = false;
   const std::scoped_lock lock(mutex);
   figures.sync_micros.record(static_cast<std::uint64_t>(micros_since(start)));
+  return true;
 }
 
 // What has its time: interval syncs, seals, spares, a look at the free space.
-void DiskThread::Shared::housekeeping(bool idle) {
+bool DiskThread::Shared::housekeeping(bool idle) {
   const Clock::time_point now = Clock::now();
   background.look(micros_of(now));
   const bool syncs = options.durability != Durability::kNone;
-  if (unsynced && syncs && now - unsynced_since >= microseconds(options.sync_interval)) sync_log();
-  if (idle && unsealed && syncs && now - last_write >= microseconds(options.seal_after)) {
+  const bool sync_due = syncs && now - unsynced_since >= microseconds(options.sync_interval);
+  const bool seal_due =
+      idle && unsealed && syncs && now - last_write >= microseconds(options.seal_after);
+  if (unsynced && (sync_due || seal_due) && !sync_log()) return false;
+  if (seal_due) {
     fitted("sealing the WAL", wal->seal());
-    unsealed = unsynced = false;
+    unsealed = false;
   }
   const bool grew = wal->bytes() > wal_bytes;
   if (grew || now - last_space_check >= microseconds(options.space_check_interval)) check_space();
   fitted("preallocating WAL segments", space.maintain_spares(*wal, idle));
+  return true;
 }
 
 void DiskThread::Shared::check_space() {
@@ -461,6 +473,8 @@ DiskThread::DiskThread(Directory& directory, std::unique_ptr<Wal> wal, Base& bas
                        DiskThreadOptions options, std::function<void()> wake)
     : shared_(std::make_unique<Shared>(directory, std::move(wal), base, options, std::move(wake))) {
   shared_->wal->set_direct(shared_->options.durability == Durability::kSync);
+  // Without regular syncs, the copy would grow to a whole segment.
+  if (shared_->options.durability != Durability::kNone) shared_->wal->enable_sync_retries();
   shared_->wal_bytes = shared_->wal->bytes();
   shared_->check_space();  // before anyone asks
   shared_->disk = std::thread([shared = shared_.get()] { shared->disk_loop(); });

@@ -108,6 +108,10 @@ Result<std::unique_ptr<File>> Wal::State::make_segment(const wal::SegmentHeader&
   if (done) done = (*file)->sync();
   // Whole before it gets its name: a segment without a good header has rotted, never torn.
   if (done) done = directory.rename(blank, segment_name(header.sequence));
+  if (!done && done.error().code == ErrorCode::kNoSpace) {
+    file->reset();  // otherwise each retry would leave a file behind
+    if (Status removed = directory.remove(blank); !removed) return std::unexpected(removed.error());
+  }
   if (!done) return std::unexpected(done.error());
   if (!mutants::no_directory_sync) done = directory.sync();
   if (!done) return give_up(done.error());
@@ -139,10 +143,13 @@ Status Wal::State::record_segments(std::size_t released) {
 
 Status Wal::State::roll(std::size_t group_bytes) {
   // What the next header says about this segment's last group must be true of the disk.
-  if (durable < last_group) {
-    if (Status synced = active->sync(); !synced) return give_up(synced.error());
-    durable = last_group;
+  if (may_have_stray_group && offset < groups_end()) {
+    if (Status erased = write_groups(offset, std::string(wal::kSector, 0)); !erased) return erased;
   }
+  if (durable < last_group || may_have_stray_group) {
+    if (Status synced = sync_active(); !synced) return synced;
+  }
+  may_have_stray_group = false;
   const std::size_t needed =
       (group_bytes + wal::kSegmentOverhead + wal::kPage - 1) / wal::kPage * wal::kPage;
   const wal::SegmentHeader header{
@@ -184,6 +191,11 @@ bool Wal::owns(const std::string& name) {
 
 void Wal::set_direct(bool direct) { state_->direct = direct; }
 
+void Wal::enable_sync_retries() {
+  CAPSTAN_ASSERT(state_->durable == state_->last_group);
+  state_->retries_syncs = true;
+}
+
 std::size_t Wal::record_bytes(const Record& record) { return wal::encoded_bytes(record); }
 
 Result<std::uint64_t> Wal::append(std::span<const Record> records) {
@@ -195,6 +207,7 @@ Result<std::uint64_t> Wal::append(std::span<const Record> records) {
 
 Result<std::uint64_t> Wal::State::append_group(std::span<const Record> records, bool ends_sector) {
   CAPSTAN_ASSERT(!failed);
+  if (Status whole = rewrite_if_dropped(); !whole) return std::unexpected(whole.error());
   buffer.assign(wal::kGroupHeaderBytes, '\0');
   for (const Record& record : records) wal::append_record(buffer, record);
   if (buffer.size() > kWalGroupBytesMax)
@@ -217,21 +230,47 @@ Result<std::uint64_t> Wal::State::append_group(std::span<const Record> records, 
     bytes = buffer.size();
   }
   CAPSTAN_ASSERT(offset + bytes <= groups_end());
-  // To the end of its page: the kernel would first read the rest of one it no longer caches, and
-  // what a recycled segment held was written long ago.
-  static const std::string zeros(wal::kPage, '\0');
-  const std::size_t rest = (wal::kPage - (offset + bytes) % wal::kPage) % wal::kPage;
-  const ByteView parts[] = {buffer, ByteView(zeros).substr(0, rest)};
-  const Status written =
-      direct ? active->write_uncached(offset, parts) : active->write(offset, parts);
-  if (!written) {
-    if (written.error().code != ErrorCode::kNoSpace) failed = true;
+  if (Status written = write_groups(offset, buffer); !written) {
     return std::unexpected(written.error());
   }
+  if (retries_syncs) unsynced += buffer;
   offset += bytes;
   digest = last_digest;
   last_group = last;
   return fields.number;
+}
+
+Status Wal::State::write_groups(std::size_t at, ByteView groups) {
+  // To the end of its page: the kernel would first read the rest of one it no longer caches, and
+  // what a recycled segment held was written long ago.
+  static const std::string zeros(wal::kPage, '\0');
+  const std::size_t rest = (wal::kPage - (at + groups.size()) % wal::kPage) % wal::kPage;
+  const ByteView parts[] = {groups, ByteView(zeros).substr(0, rest)};
+  Status written = direct ? active->write_uncached(at, parts) : active->write(at, parts);
+  if (written) return {};
+  if (written.error().code != ErrorCode::kNoSpace) failed = true;
+  may_have_stray_group = true;
+  // On NFS, a write can report the failure of earlier writes in place of the next sync.
+  may_be_dropped = !unsynced.empty();
+  return written;
+}
+
+Status Wal::State::rewrite_if_dropped() {
+  if (!std::exchange(may_be_dropped, false)) return {};
+  return write_groups(offset - unsynced.size(), unsynced);
+}
+
+Status Wal::State::sync_active() {
+  if (Status rewritten = rewrite_if_dropped(); !rewritten) return rewritten;
+  if (Status synced = active->sync(); !synced && !mutants::sync_error_ignored) {
+    const bool may_retry = retries_syncs && synced.error().code == ErrorCode::kNoSpace;
+    if (!may_retry) return give_up(synced.error());
+    may_be_dropped = true;
+    return synced;
+  }
+  durable = last_group;
+  unsynced.clear();
+  return {};
 }
 
 Status Wal::sync() {
@@ -239,18 +278,17 @@ Status Wal::sync() {
   if (state_->durable == state_->last_group) return {};
   if (state_->offset % state_->options.sector_bytes != 0) {
     const Result<std::uint64_t> padded = state_->append_group({}, true);
-    if (!padded && state_->failed) return std::unexpected(padded.error());
+    if (!padded && (state_->failed || state_->retries_syncs)) {
+      return std::unexpected(padded.error());
+    }
   }
-  if (Status synced = state_->active->sync(); !synced && !mutants::sync_error_ignored) {
-    return state_->give_up(synced.error());
-  }
-  state_->durable = state_->last_group;
-  return {};
+  return state_->sync_active();
 }
 
 Status Wal::seal() {
   if (Status synced = sync(); !synced) return synced;
   if (state_->sealed) return {};
+  state_->unsynced.shrink_to_fit();
   if (Result<std::uint64_t> group = state_->append_group({}, true); !group) {
     return std::unexpected(group.error());
   }

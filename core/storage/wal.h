@@ -76,7 +76,10 @@ class Wal {
   void set_direct(bool direct);
   // What a record adds to its group; for filling groups up to kWalGroupBytesMax.
   static std::size_t record_bytes(const Record& record);
-  // Makes all groups so far durable. An error is final.
+  // Keeps the unsynced groups in memory, up to one segment. After kNoSpace, the kernel may have
+  // dropped them, so the next append() or sync() first writes them again. Call it before append().
+  void enable_sync_retries();
+  // Makes all groups so far durable. An error is final, except kNoSpace if retries are enabled.
   Status sync();
   // After a pause: an empty group, synced, so that the last real one is provably durable. Nothing
   // if the last one is empty.

@@ -54,6 +54,10 @@ struct Wal::State {
   Status record_segments(std::size_t released);
   // Marks the WAL unusable. The result is kIo even for ENOSPC, because a retry is not safe.
   std::unexpected<Error> give_up(const Error& error);
+  // Writes groups to the active segment, followed by zeros up to the end of their page.
+  Status write_groups(std::size_t at, ByteView groups);
+  Status rewrite_if_dropped();
+  Status sync_active();
   Status roll(std::size_t group_bytes);
   // True if `past` has an oldest segment, and it is not retained.
   bool may_drop_past() const;
@@ -78,6 +82,13 @@ struct Wal::State {
   bool failed = false;           // an error that is final has happened
   bool direct = false;
   std::string buffer;  // of one group
+
+  // With `retries_syncs`, `unsynced` holds the groups after `durable`, which end at `offset`.
+  bool retries_syncs = false;
+  std::string unsynced;
+  bool may_be_dropped = false;  // the file may lack them, even after a successful sync
+  // A failed write may have left a valid group at `offset`, which the next segment would skip.
+  bool may_have_stray_group = false;
 
   std::deque<Segment> past;          // released and still readable, oldest first
   std::deque<std::uint64_t> spares;  // numbers; whole and synced

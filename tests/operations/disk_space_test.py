@@ -152,6 +152,19 @@ def deleting_data_resumes_writes(placement):
         wait_readable(node, keys[:1] + put(node, placement, ["new"]))
 
 
+@case([DEFAULT_CP, DEFAULT_AP])
+def blocked_checkpoint_is_explained(placement):
+    with on_small_volumes(placement, size=1) as (cluster, (volume,)):
+        node, = cluster.nodes
+        keys = put(node, placement, range(80))  # more than the spare segments can make room for
+        fill(volume)
+        wait_until(lambda: "deletes free no space" in node.http("/readyz")[1], "the explanation")
+        assert_equal(node.redis("DEL", *keys[1:]), 79)
+        (volume / "filler").unlink()
+        wait_readable(node, keys[:1] + put(node, placement, ["new"]))
+        assert_equal(node.redis("EXISTS", *keys), 1)
+
+
 @node_case(on="cp", flags=["--free-bytes-min=512MiB"], start=False)
 def impossible_reserve_is_explained(node):
     with small_volume(node):

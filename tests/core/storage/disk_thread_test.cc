@@ -379,6 +379,31 @@ TEST_CASE_FIXTURE(
   CHECK(heads().empty());
 }
 
+TEST_CASE_FIXTURE(SmallDisk, "disk thread: a sync that fails for lack of space waits for space") {
+  SUBCASE("sync") { options.durability = Durability::kSync; }
+  SUBCASE("interval") { options.durability = Durability::kInterval; }
+  std::atomic<bool> full = true;
+  fs.set_hook([&](const FaultFs::Call& call) -> std::optional<Error> {
+    if (!full || call.op != FaultFs::Op::kSync) return std::nullopt;
+    return Error{ErrorCode::kNoSpace, "No space left on device"};
+  });
+  {
+    DiskThread disk = start(base);
+    int acknowledged = 0;
+    disk.append(records("first", 6000), [&](std::uint64_t) { ++acknowledged; });
+    while (disk.deletes_allowed()) std::this_thread::yield();
+    disk.append(records("second"), [&](std::uint64_t) { ++acknowledged; });
+    disk.deliver();
+    CHECK(acknowledged == (options.durability == Durability::kSync ? 0 : 1));
+    CHECK(disk.space_problem().contains("no space for the WAL"));
+    full = false;
+    loop.run(disk, [&] { return acknowledged == 2; });
+    while (!disk.writes_allowed()) std::this_thread::yield();
+  }
+  fs.crash([](std::size_t) { return false; }, 0);
+  CHECK(heads() == std::vector<std::string>{"first", "second"});
+}
+
 // Runs `body` in a child and returns its exit code.
 int exit_code_of(const std::function<void()>& body) {
   const pid_t child = ::fork();
@@ -390,6 +415,22 @@ int exit_code_of(const std::function<void()>& body) {
   int status = 0;
   ::waitpid(child, &status, 0);
   return WIFEXITED(status) ? WEXITSTATUS(status) : -1;
+}
+
+TEST_CASE("disk thread: a stop on a full disk exits with 74 if an acknowledged write is unsynced") {
+  const auto stop_with = [](Durability durability) {
+    return exit_code_of([=] {
+      SmallDisk small;
+      small.fs.set_hook([](const FaultFs::Call& call) -> std::optional<Error> {
+        if (call.op != FaultFs::Op::kSync) return std::nullopt;
+        return Error{ErrorCode::kNoSpace, "No space left on device"};
+      });
+      small.options.durability = durability;
+      small.start(small.base).append(records("x"), [](std::uint64_t) {});
+    });
+  };
+  CHECK(stop_with(Durability::kSync) == 0);
+  CHECK(stop_with(Durability::kInterval) == 74);
 }
 
 TEST_CASE("disk thread: a failed sync, write or checkpoint ends the process with 74, unanswered") {

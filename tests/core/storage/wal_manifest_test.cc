@@ -100,7 +100,7 @@ TEST_CASE("wal: a segment that was truncated and extended again is damaged") {
   CHECK(disk.open().impaired);
 }
 
-TEST_CASE("wal: a sync that fails for lack of space is final") {
+TEST_CASE("wal: a sync that fails for lack of space is final unless retries are enabled") {
   FourSegments disk;
   const Wal::Recovery log = disk.open();
   FourSegments::append(*log.wal);
