@@ -59,7 +59,7 @@ int show_status(Cli& cli, Epoch keyspace) {
   if (!members) return members.error();
   const std::vector<Asked> asked = cli.ask_each(*members, "GET", path);
   std::vector<NodeView> views;
-  std::string json;
+  std::string json, causes;
   for (const Asked& one : asked) {
     NodeView view{one.member.name, one.at ? to_text(*one.at) : "", {}, ""};
     const auto* status = status_in(one.answer.reply.body);
@@ -70,11 +70,12 @@ int show_status(Cli& cli, Epoch keyspace) {
       view.why = one.at ? short_failure(one.answer) : "address unknown";
       // Scripts match the values that --plain prints.
       if (cli.plain() && view.why == "unreachable") view.why = "nobody there";
+      if (one.answer.reply.reason == Reason::kUnreachable) causes += one.answer.why + "\n";
     }
     views.push_back(std::move(view));
   }
   if (cli.json()) return cli.finish(nodes_json(json));
-  return cli.finish(cli.plain() ? status_plain(views) : status_table(views));
+  return cli.finish(cli.plain() ? status_plain(views) : status_table(views) + causes);
 }
 
 // ---- lab ----------------------------------------------------------------------------------------

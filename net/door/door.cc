@@ -7,6 +7,7 @@
 
 #include "core/util/check.h"
 #include "core/util/trace.h"
+#include "net/door/probe_handler.h"
 #include "net/door/surplus_client.h"
 #include "net/grpc/grpc_server.h"
 #include "net/http/http_server.h"
@@ -24,7 +25,7 @@ namespace capstan::net {
 namespace {
 
 constexpr std::string_view kHttp2Preface = "PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
-constexpr std::size_t kHttp11Required = 13;  // RFC 9113 7
+constexpr std::size_t kStreamRefused = 7, kHttp11Required = 13;  // RFC 9113 7
 constexpr std::string_view kOnlyHttpText =
     "this listener serves only HTTP/1; use an address in --listen-client-urls";
 // A session is asked for more once this much or less waits in the socket's queue.
@@ -149,9 +150,14 @@ class DoorImpl final : public Door, public TurnUser {
     context_.now = loop_.now().monotonic;
     context_.later = [this](auto task) { loop_.defer(std::move(task)); };
   }
+  DoorImpl(Loop& loop, const std::shared_ptr<ProbeHandler>& probes, DoorOptions options)
+      : DoorImpl(loop, *probes, *probes, std::move(options)) {
+    probes_ = probes;
+    context_.unavailable = [this] { return probes_->cause(); };
+  }
   ~DoorImpl() override { loop_.remove_turn_user(*this); }
 
-  Status listen();
+  Status listen(const DoorImpl* blocked = nullptr);
 
   std::vector<std::uint16_t> ports() const override;
   DoorCounts counts() const override;
@@ -175,6 +181,7 @@ class DoorImpl final : public Door, public TurnUser {
   void finish_close();
 
   Loop& loop_;
+  std::shared_ptr<ProbeHandler> probes_;  // null unless the door serves only probes
   DoorOptions options_;
   DoorContext context_;
   std::vector<std::unique_ptr<TcpListener>> listeners_;
@@ -264,12 +271,14 @@ void Connection::drop_surplus() {
 // The first bytes tell. Fewer than would decide leave it open; tick() does not wait for ever.
 void Connection::choose_session(ByteView bytes) {
   const auto wake = [this] { note_flush(); };
+  const auto& unavailable = door_.context().unavailable;
   const ByteView shared = bytes.substr(0, kHttp2Preface.size());
   if (shared == kHttp2Preface.substr(0, shared.size())) {
     if (shared.size() < kHttp2Preface.size()) return;
     if (serves_only_http(service_)) {
       return refuse_protocol(http2_refusal(kHttp11Required, kOnlyHttpText));
     }
+    if (unavailable) return refuse_protocol(http2_refusal(kStreamRefused, unavailable()));
     protocol_ = Protocol::kGrpc;
     session_ = make_grpc_session(door_.context(), wake);
   } else if (bytes[0] == '*' || is_letter(bytes[0])) {
@@ -277,6 +286,9 @@ void Connection::choose_session(ByteView bytes) {
     if (!protocol) return;
     if (*protocol == Protocol::kResp && serves_only_http(service_)) {
       return refuse_protocol("-ERR " + std::string(kOnlyHttpText) + "\r\n");
+    }
+    if (*protocol == Protocol::kResp && unavailable) {
+      return refuse_protocol("-LOADING " + unavailable() + "\r\n");
     }
     protocol_ = *protocol;
     session_ = protocol_ == Protocol::kHttp ? make_http_session(door_.context(), wake)
@@ -400,14 +412,23 @@ void Connection::shut() {
 
 // ---- The door -----------------------------------------------------------------------------------
 
-Status DoorImpl::listen() {
+Status DoorImpl::listen(const DoorImpl* blocked) {
+  if (blocked != nullptr) {
+    if (blocked->closing_) return fail(ErrorCode::kNotFound, "the listeners are closed");
+    CAPSTAN_ASSERT(blocked->listeners_.size() == options_.listen.size());
+    options_.connections_max = blocked->options_.connections_max;
+    admitted_ = blocked->admitted_;
+  }
   for (const DoorAddress& address : options_.listen) {
-    auto listener = TcpListener::listen(
-        loop_, address.host, address.port,
-        [this, service = address.service](std::unique_ptr<TcpStream> stream) {
-          accept(std::move(stream), service);
-        },
-        address.tls == TlsUse::kOff ? nullptr : options_.tls, address.tls == TlsUse::kOptional);
+    const auto on_accept = [this, service = address.service](std::unique_ptr<TcpStream> stream) {
+      accept(std::move(stream), service);
+    };
+    const auto tls = address.tls == TlsUse::kOff ? nullptr : options_.tls;
+    const bool optional = address.tls == TlsUse::kOptional;
+    const int shared = blocked ? blocked->listeners_[listeners_.size()]->descriptor() : -1;
+    auto listener =
+        blocked ? TcpListener::share(loop_, address.host, shared, on_accept, tls, optional)
+                : TcpListener::listen(loop_, address.host, address.port, on_accept, tls, optional);
     if (!listener) return std::unexpected(listener.error());
     listeners_.push_back(std::move(*listener));
   }
@@ -542,6 +563,15 @@ Result<std::unique_ptr<Door>> Door::open(Loop& loop, Handler& handler, AdminHand
                                          DoorOptions options) {
   auto door = std::make_unique<DoorImpl>(loop, handler, admin, std::move(options));
   if (Status status = door->listen(); !status) return std::unexpected(status.error());
+  return door;
+}
+
+Result<std::unique_ptr<Door>> Door::open_for_probes(Loop& loop, std::function<Health()> health,
+                                                    DoorOptions options, const Door* blocked) {
+  auto door = std::make_unique<DoorImpl>(loop, std::make_shared<ProbeHandler>(std::move(health)),
+                                         std::move(options));
+  const Status status = door->listen(static_cast<const DoorImpl*>(blocked));
+  if (!status) return std::unexpected(status.error());
   return door;
 }
 

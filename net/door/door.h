@@ -46,6 +46,12 @@ class Door {
   //           kIo       anything else, with the address
   static Result<std::unique_ptr<Door>> open(Loop& loop, Handler& handler, AdminHandler& admin,
                                             DoorOptions options);
+  // Serves only /livez, /readyz and /health. Every other request is refused with the detail of
+  // the first failed check; `health` must always return one.
+  // With `blocked`, it accepts from the sockets of that door, which has the same addresses. The
+  // thread of `blocked` must not use that door or its TLS context until the result is destroyed.
+  static Result<std::unique_ptr<Door>> open_for_probes(Loop& loop, std::function<Health()> health,
+                                                       DoorOptions options, const Door* blocked);
   virtual ~Door() = default;
 
   // Ports as bound, in the order of DoorOptions::listen.

@@ -230,6 +230,10 @@ void route_http(DoorContext& context, HttpRequest&& request, HttpAnswer&& answer
       allowed.append(allowed.empty() ? "" : ", ").append(route.method);
       continue;
     }
+    if (context.unavailable && route.serve != &serve_probe && route.serve != &serve_health) {
+      return answer(
+          route_error(handler, request.path, {Reason::kUnreachable, context.unavailable()}, 503));
+    }
     std::optional<Refusal> why = route_refusal(handler, route.access, request.caller);
     if (!why) why = input_refusal(request);
     if (why) return answer(route_error(handler, request.path, *why));

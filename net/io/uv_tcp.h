@@ -160,9 +160,15 @@ class TcpListener {
                                                      std::uint16_t port, Accept accept,
                                                      std::shared_ptr<TlsContext> tls = nullptr,
                                                      bool allow_plaintext = false);
+  // Accepts from a duplicate of another listener's descriptor(), possibly on another loop.
+  static Result<std::unique_ptr<TcpListener>> share(Loop& loop, const std::string& host,
+                                                    int descriptor, Accept accept,
+                                                    std::shared_ptr<TlsContext> tls,
+                                                    bool allow_plaintext);
   ~TcpListener();
   TcpListener(TcpListener&&) = delete;
 
+  int descriptor() const;
   std::uint16_t port() const;
   const std::string& address() const;  // "127.0.0.1:2380"
 

@@ -1,8 +1,11 @@
 #include "net/io/uv_tcp_dial.h"
 
+#include <fcntl.h>
 #include <netinet/tcp.h>
+#include <unistd.h>
 
 #include <array>
+#include <cerrno>
 #include <utility>
 
 #include "core/util/url.h"
@@ -168,6 +171,9 @@ void Dialer::connected(int status) {
 
 struct TcpListener::State : std::enable_shared_from_this<TcpListener::State> {
   explicit State(Loop& the_loop) : owner_loop(the_loop), loop(the_loop.state()) {}
+  void open(const std::string& host, Accept on_accept, std::shared_ptr<TlsContext> context,
+            bool plaintext_too);
+  int listen();  // returns a libuv error code
   void connection(int status);
 
   Loop& owner_loop;
@@ -179,6 +185,31 @@ struct TcpListener::State : std::enable_shared_from_this<TcpListener::State> {
   std::string address;
   std::uint16_t port = 0;
 };
+
+void TcpListener::State::open(const std::string& host, Accept on_accept,
+                              std::shared_ptr<TlsContext> context, bool plaintext_too) {
+  handle = open_handle(loop, socket_path(host).value_or("").empty() ? "" : host);
+  handle->owner = shared_from_this();
+  accept = std::move(on_accept);
+  tls = std::move(context);
+  allow_plaintext = plaintext_too;
+}
+
+int TcpListener::State::listen() {
+  const int code =
+      uv_listen(as_stream(handle), kBacklog, [](uv_stream_t* server, int status) noexcept {
+        auto* self = static_cast<TcpHandle*>(server->data);
+        static_cast<State*>(self->owner.get())->connection(status);
+      });
+  address = handle->socket;
+  if (code != 0 || !address.empty()) return code;
+  sockaddr_storage bound{};
+  int size = sizeof bound;
+  uv_tcp_getsockname(&handle->uv, reinterpret_cast<sockaddr*>(&bound), &size);
+  port = port_of(bound);
+  address = address_text(bound);
+  return 0;
+}
 
 void TcpListener::State::connection(int status) {
   if (status < 0 || handle == nullptr) return;
@@ -212,35 +243,41 @@ Result<std::unique_ptr<TcpListener>> TcpListener::listen(Loop& loop, const std::
     address = with_port(found->front(), port);
   }
   auto state = std::make_shared<State>(loop);
-  TcpHandle* handle = open_handle(state->loop, is_socket ? host : "");
-  handle->owner = state;
-  state->handle = handle;
-  state->accept = std::move(accept);
-  state->tls = std::move(tls);
-  state->allow_plaintext = allow_plaintext;
+  state->open(host, std::move(accept), std::move(tls), allow_plaintext);
+  TcpHandle* handle = state->handle;
   auto listener = std::make_unique<TcpListener>(state);  // closes the handle on any way out
   int code = is_socket ? uv_pipe_bind(&handle->pipe, path.c_str())
                        : uv_tcp_bind(&handle->uv, reinterpret_cast<const sockaddr*>(&address), 0);
-  if (code == 0) {
-    code = uv_listen(as_stream(handle), kBacklog, [](uv_stream_t* server, int status) noexcept {
-      auto* self = static_cast<TcpHandle*>(server->data);
-      static_cast<State*>(self->owner.get())->connection(status);
-    });
-  }
+  if (code == 0) code = state->listen();
   if (code != 0) {
     return fail(code == UV_EADDRINUSE      ? ErrorCode::kExists
                 : code == UV_EADDRNOTAVAIL ? ErrorCode::kTemporary
                                            : ErrorCode::kIo,
                 what + uv_text(code));
   }
-  state->address = host;
-  if (is_socket) return listener;
-  sockaddr_storage bound{};
-  int size = sizeof bound;
-  uv_tcp_getsockname(&handle->uv, reinterpret_cast<sockaddr*>(&bound), &size);
-  state->port = port_of(bound);
-  state->address = address_text(bound);
   return listener;
+}
+
+Result<std::unique_ptr<TcpListener>> TcpListener::share(Loop& loop, const std::string& host,
+    int descriptor, Accept accept, std::shared_ptr<TlsContext> tls, bool allow_plaintext) {
+  const int copy = fcntl(descriptor, F_DUPFD_CLOEXEC, STDERR_FILENO + 1);
+  if (copy < 0) return fail(ErrorCode::kTemporary, "dup: " + uv_text(-errno));
+  auto state = std::make_shared<State>(loop);
+  state->open(host, std::move(accept), std::move(tls), allow_plaintext);
+  auto listener = std::make_unique<TcpListener>(state);
+  TcpHandle* handle = state->handle;
+  int code =
+      handle->socket.empty() ? uv_tcp_open(&handle->uv, copy) : uv_pipe_open(&handle->pipe, copy);
+  if (code != 0) close(copy);
+  if (code == 0) code = state->listen();
+  if (code != 0) return fail(ErrorCode::kIo, "listen " + host + ": " + uv_text(code));
+  return listener;
+}
+
+int TcpListener::descriptor() const {
+  uv_os_fd_t fd = -1;
+  uv_fileno(as_handle(state_->handle), &fd);
+  return fd;
 }
 
 TcpListener::~TcpListener() {

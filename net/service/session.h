@@ -48,6 +48,8 @@ struct DoorContext {
   std::map<std::int64_t, RespSession*> resp_sessions = {};  // by client ID
   std::shared_ptr<ScriptCache> scripts = {};
   std::shared_ptr<PopReturns> pop_returns = {};
+  // If set, only HTTP health checks are served. Other requests are refused with the returned cause.
+  std::function<std::string()> unavailable = {};
 
   // Bytes of incomplete requests are drawn from one budget. False: it is used up.
   bool take_buffer(std::size_t bytes) {

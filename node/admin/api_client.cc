@@ -41,6 +41,17 @@ void take(ApiAnswer& into, const std::string& path, Result<net::HttpResponse> re
   if (response->status == 413 && !line.starts_with('{')) {
     return set_reply(into, refused(Reason::kTooLarge, "refused: " + std::string(line)));
   }
+  // A node that serves only health checks is treated like one whose port is closed.
+  if (response->status == 503) {
+    Result<net::ApiReply> refusal = net::decode_api_reply(response->body);
+    if (refusal && refusal->reply.outcome == Outcome::kFailed &&
+        refusal->reply.reason == Reason::kUnreachable) {
+      into.failure = ApiAnswer::Failure::kNobody;
+      into.why = refusal->reply.detail;
+      into.reply = std::move(refusal->reply);
+      return;
+    }
+  }
   into.json = response->body;
   const auto foreign = [&](const Error& error) {
     into.failure = ApiAnswer::Failure::kForeign;

@@ -12,9 +12,6 @@
 namespace capstan::node {
 namespace {
 
-constexpr Micros kDiskStallUnready = 3 * kSecond;
-constexpr Micros kDiskStallDead = 30 * kSecond;
-
 std::string clock_problem(const Machine& machine) {
   const ClockOffsets& clocks = machine.clocks();
   const std::string& self = machine.config().engine.name;

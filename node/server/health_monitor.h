@@ -14,6 +14,9 @@
 
 namespace capstan::node {
 
+inline constexpr Micros kDiskStallUnready = 3 * kSecond;
+inline constexpr Micros kDiskStallDead = 30 * kSecond;
+
 class HealthMonitor {
  public:
   // Call this periodically. It logs changes of the clock alarm.

@@ -14,6 +14,7 @@
 #include "node/config/listener_config.h"
 #include "node/config/terminal.h"
 #include "node/server/founding_mode.h"
+#include "node/server/probe_responder.h"
 
 namespace capstan::node {
 namespace {
@@ -336,7 +337,7 @@ std::expected<void, std::string> join_cluster(net::Loop& loop, ServeConfig& conf
   return config.join_through.empty() ? ask_peers(loop, config) : ask_clients(loop, config, login);
 }
 
-Status copy_base(net::Loop& loop, const ServeConfig& config, Base& base) {
+Status copy_base(net::Loop& loop, const ServeConfig& config, Base& base, ProbeResponder& probes) {
   std::vector<net::ListenAddress> others = peers_of(config);
   // Several that join at once ask different members.
   const auto first =
@@ -345,12 +346,20 @@ Status copy_base(net::Loop& loop, const ServeConfig& config, Base& base) {
   for (const net::ListenAddress& at : others) {
     const std::string where = at.host + ':' + std::to_string(at.port);
     Staging staging{base};
-    const auto from = ask(loop, config, {at}, [&](ByteView piece) { return staging.take(piece); });
-    Status staged = from ? staging.flush() : fail(ErrorCode::kIo, from.error());
+    std::uint64_t received = 0;
+    probes.set_activity("requesting its initial snapshot from " + where);
+    const auto from = ask(loop, config, {at}, [&](ByteView piece) {
+      received += piece.size();
+      probes.set_activity("copying its initial snapshot from " + where + ": " +
+                          std::to_string(received) + " bytes received");
+      return probes.watch_disk([&] { return staging.take(piece); });
+    });
+    Status staged = from ? probes.watch_disk([&] { return staging.flush(); })
+                         : fail(ErrorCode::kIo, from.error());
     if (staged && staging.count > 0 && from->cluster == config.cluster) {
       trace(Level::kInfo, "copied", config.name + " received its initial snapshot from " + where,
             {{"rows", std::to_string(staging.count)}});
-      return base.install();
+      return probes.watch_disk([&] { return base.install(); });
     }
     if (!staged) {
       trace(Level::kInfo, "not_copied",

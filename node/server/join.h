@@ -10,6 +10,8 @@
 
 namespace capstan::node {
 
+class ProbeResponder;
+
 // Completes a `config` that joins and whose data directory is not there yet: the cluster's id, its
 // members and this node's own id among them. Through other nodes' client addresses (join_through)
 // the node is added, too, unless it was before. Waits up to ten seconds for somebody to answer, on
@@ -24,6 +26,6 @@ AuthenticateRequest join_login(const Parsed& flags);
 
 // Fills the base of such a node with a copy of another's (ap/replica/base_copy.h), on `loop` likewise.
 // Where nobody gives one it stays empty, and the members send what they have in another way.
-Status copy_base(net::Loop& loop, const ServeConfig& config, Base& base);
+Status copy_base(net::Loop& loop, const ServeConfig& config, Base& base, ProbeResponder& probes);
 
 }  // namespace capstan::node

@@ -22,6 +22,7 @@
 #include "node/server/founding_mode.h"
 #include "node/server/join.h"
 #include "node/server/member_tracker.h"
+#include "node/server/probe_responder.h"
 #include "node/server/state_file.h"
 #include "node/server/store_repair.h"
 
@@ -77,6 +78,11 @@ struct Node::Parts final : net::TurnUser, net::AdminHandler {
   void maintain_stores();
   void store_cluster_version(ClusterVersion version);
   void store_default_switch();
+  // Every write that blocks the event loop goes through one of these two.
+  Status write_blocking(const std::string& subject, const std::function<Status()>& write);
+  std::function<Status(ByteView)> blocking_saver(std::string subject,
+                                                 std::function<Status(ByteView)> save);
+  net::DoorOptions door_options() const;
   DescriptorBudget descriptors() const;
   void limit_clients();
 
@@ -105,6 +111,7 @@ struct Node::Parts final : net::TurnUser, net::AdminHandler {
   std::unique_ptr<Monitor> monitor;
   std::unique_ptr<ClientService> clients;
   std::unique_ptr<Overview> overview;
+  std::unique_ptr<ProbeResponder> join_probes;  // from the snapshot copy until the door opens
   std::unique_ptr<net::Door> door;
   net::Timer ticks{loop}, maintenance{loop}, wanted_turn{loop};
   ExitHandler on_exit;
@@ -134,7 +141,16 @@ Result<std::unique_ptr<Node>> Node::start(net::Loop& loop, ServeConfig config) {
 Result<std::unique_ptr<Store>> Node::Parts::open_data() {
   std::function<Status(Base&)> first_rows;
   if (config.mode == Mode::kAp && config.joins) {
-    first_rows = [this](Base& base) { return copy_base(loop, config, base); };
+    first_rows = [this](Base& base) {
+      net::DoorOptions options = door_options();
+      options.connections_max =
+          divide_descriptors(descriptor_limit(), config.members.size(), config.max_clients).clients;
+      join_probes = std::make_unique<ProbeResponder>(std::move(options), nullptr, config.name,
+                                                     "joining its cluster");
+      Status copied = copy_base(loop, config, base, *join_probes);
+      join_probes->set_activity("opening its data");
+      return copied;
+    };
   }
   enable_store_repair();
   Result<std::unique_ptr<Store>> store =
@@ -159,7 +175,9 @@ void Node::Parts::maintain_stores() {
                                     lifecycle.refusal().value_or(Refusal()).detail);
   }
   if (const auto refusal = on_exit ? machine->lifecycle().wrong_mode() : std::nullopt) {
-    const Status begun = begin_mode_conversion(config.data_dir, stores.identity().node, *refusal);
+    const Status begun = write_blocking("its mode conversion", [&] {
+      return begin_mode_conversion(config.data_dir, stores.identity().node, *refusal);
+    });
     std::exchange(on_exit, nullptr)(
         begun ? kRestart : kExitNo,
         *refusal + (begun ? ". Restarting to join that cluster."
@@ -168,14 +186,33 @@ void Node::Parts::maintain_stores() {
   store_cluster_version(machine->versions().active);
 }
 
+Status Node::Parts::write_blocking(const std::string& subject,
+                                   const std::function<Status()>& write) {
+  if (!door) return join_probes ? join_probes->watch_disk(write) : write();
+  ProbeResponder probes(door_options(), door.get(), config.name,
+                        "storing " + subject + " in " + config.data_dir);
+  return probes.watch_disk(write);
+}
+
+std::function<Status(ByteView)> Node::Parts::blocking_saver(std::string subject,
+                                                            std::function<Status(ByteView)> save) {
+  return [this, subject = std::move(subject), save = std::move(save)](ByteView bytes) {
+    return write_blocking(subject, [&] { return save(bytes); });
+  };
+}
+
 void Node::Parts::store_cluster_version(ClusterVersion version) {
-  version_recorder.update(stores.identity(), version, loop.now().monotonic,
-                          [this](const Identity& newer) { return stores.store_identity(newer); });
+  const auto store = [this](const Identity& newer) {
+    return write_blocking("the cluster version", [&] { return stores.store_identity(newer); });
+  };
+  version_recorder.update(stores.identity(), version, loop.now().monotonic, store);
 }
 
 void Node::Parts::store_default_switch() {
   if (!machine->rules().default_has_switched() || loop.now().monotonic < next_switch_store) return;
-  const Status stored = record_default_switch(config.data_dir, stores.identity().node);
+  const Status stored = write_blocking("its mode switch", [this] {
+    return record_default_switch(config.data_dir, stores.identity().node);
+  });
   next_switch_store = stored ? INT64_MAX : loop.now().monotonic + 5 * kSecond;
   if (!stored) trace(Level::kError, "switch_not_stored", stored.error().context + "; retrying");
 }
@@ -232,8 +269,9 @@ void Node::Parts::make_machine(std::unique_ptr<Store> store) {
   }
   with.engine.joins = config.joins;
   SavedBytes access = open_state_file(config.data_dir, "access", stores.identity().node);
-  with.access = {std::move(access.bytes), std::move(access.save)};
+  with.access = {std::move(access.bytes), blocking_saver("its users", std::move(access.save))};
   with.lifecycle = members.lifecycle_config(stores.identity());
+  with.lifecycle.save = blocking_saver("its lifecycle record", std::move(with.lifecycle.save));
   with.authenticates_peers = config.authenticates_peers;
   with.new_address = members.new_address();
   std::ranges::sort(with.engine.members, {}, &Member::id);
@@ -281,9 +319,21 @@ Status Node::Parts::open_ports() {
       loop, Monitor::Sources{config, *machine, stores, peers, *faults, requests}, started);
   clients = std::make_unique<ClientService>(loop, config, *machine, peers, *monitor, requests,
                                             incidents.get());
+  join_probes.reset();
   overview = std::make_unique<Overview>(
       loop, *clients, config, [this]() -> const KeyspaceRules& { return machine->rules(); });
 
+  net::DoorOptions front = door_options();
+  front.broker = peers.broker();
+  Result<std::unique_ptr<net::Door>> opened =
+      net::Door::open(loop, *clients, *this, std::move(front));
+  if (!opened) return std::unexpected(port_error(opened.error(), true));
+  door = std::move(*opened);
+  limit_clients();
+  return {};
+}
+
+net::DoorOptions Node::Parts::door_options() const {
   net::DoorOptions front;
   front.mode = config.mode;
   front.request_bytes_max = config.input_limits.request_bytes;
@@ -297,19 +347,13 @@ Status Node::Parts::open_ports() {
     if (const auto at = endpoint_of(url)) front.names.push_back(at->host);
   }
   front.names.insert(front.names.end(), config.host_whitelist.begin(), config.host_whitelist.end());
-  front.broker = peers.broker();
   front.redis_failover = config.redis_failover;
   front.redis_redelivery = config.redis_redelivery;
   front.check_script = net::script::compile_error;
   front.cors = config.cors;
   front.restricts_hosts = !config.host_whitelist.empty();
   front.listen = door_addresses(config);
-  Result<std::unique_ptr<net::Door>> opened =
-      net::Door::open(loop, *clients, *this, std::move(front));
-  if (!opened) return std::unexpected(port_error(opened.error(), true));
-  door = std::move(*opened);
-  limit_clients();
-  return {};
+  return front;
 }
 
 DescriptorBudget Node::Parts::descriptors() const {
