@@ -14,7 +14,6 @@
 #include "cli/commands_cluster.h"
 #include "cli/commands_orphans.h"
 #include "cli/tables.h"
-#include "datatypes/data_removals.h"
 #include "datatypes/expiry.h"
 #include "node/config/serve_config.h"
 
@@ -523,29 +522,6 @@ int create(Cli& cli, const std::string& prefix) {
                                        : " created in AP mode: every node accepts writes"));
 }
 
-// The markers of RW.REM and RW.CLEAR block a switch to CP mode until every replica has them. This
-// waits for that. The switch itself reports the markers that remain, and any refusal.
-OrExit<void> await_removal_markers(Cli& cli, const KeyspaceRule& wanted) {
-  const auto until = std::chrono::steady_clock::now() + std::chrono::seconds(10);
-  const auto is_marker = [](const Obstacle& one) {
-    return is_expiry(one.name) && data::removal_of(one.name);
-  };
-  KeyspaceRequest ask{.action = KeyspaceRequest::Action::kObstacles, .rule = wanted};
-  ask.from = expiry_set();
-  while (ask.from.starts_with(expiry_set()) && std::chrono::steady_clock::now() < until) {
-    const auto answer = cli.ask(ask);
-    if (!answer) return std::unexpected(answer.error());
-    const auto* page = std::get_if<KeyspacesResult>(&answer->reply.body);
-    if (page == nullptr) break;
-    if (std::ranges::any_of(page->obstacles, is_marker)) {
-      std::this_thread::sleep_for(5 * kLooksEvery);
-    } else {
-      ask.from = page->next;
-    }
-  }
-  return {};
-}
-
 int switch_mode_command(Cli& cli) {
   const std::optional<std::string> prefix = selected_prefix(cli, 0);
   if (!prefix) {
@@ -562,9 +538,6 @@ int switch_mode_command(Cli& cli) {
   if (const auto taken = take_without(cli, *wanted); !taken) return taken.error();
   const auto there = find_rule(cli, wanted->prefix);
   if (!there) return there.error();
-  if (there->mode == Mode::kAp && wanted->mode == Mode::kCp && wanted->without.empty()) {
-    if (const auto waited = await_removal_markers(cli, *wanted); !waited) return waited.error();
-  }
   if (cli.flags().on("dry-run")) return dry_run(cli, *there, *wanted);
   const auto begun =
       cli.ask(KeyspaceRequest{.action = KeyspaceRequest::Action::kSwitch, .rule = *wanted});

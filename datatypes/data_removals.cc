@@ -189,6 +189,14 @@ std::optional<Removal> removal_of(ByteView expiry_row) {
   return Removal{set + kAdded, std::string(row.substr(1))};
 }
 
+std::optional<Markers> markers_of(ByteView row) {
+  if (!added_element(row)) return std::nullopt;
+  const std::string set(collection_prefix(row));
+  const ByteView seen = read_addition(row.substr(set.size() + 1)).seen;
+  return Markers{expiry_name(row.substr(0, row.size() - seen.size())), expiry_name(set + kCleared),
+                 seen};
+}
+
 std::optional<std::string> added_element(ByteView row) {
   if (!is_element(row) || collection_of(row).type != DataType::kRegister) return std::nullopt;
   const ByteView rest = row.substr(collection_prefix(row).size());

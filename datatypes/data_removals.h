@@ -44,6 +44,15 @@ struct Removal {
 // nullopt: `expiry_row` is of a client's key, or of a lease.
 std::optional<Removal> removal_of(ByteView expiry_row);
 
+// The markers that can defeat an addition.
+struct Markers {
+  std::string removal;  // the row of its element's marker
+  std::string clears;   // the prefix of its set's clear markers, which a clear ID follows
+  ByteView seen;        // the clear IDs that it saw; a view into its name
+};
+// Returns nullopt unless the row is an addition.
+std::optional<Markers> markers_of(ByteView row);
+
 // Returns the element that the row adds, or nullopt for any other row.
 std::optional<std::string> added_element(ByteView row);
 

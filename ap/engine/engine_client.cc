@@ -651,7 +651,8 @@ void Engine::each_row(const std::string& from, const std::string& to,
                       const std::function<bool(const Row&)>& visit) const {
   state_->jobs.finish();
   state_->table.scan(Space::kCell, from, to, [&](ByteView name, ByteView bytes) {
-    const std::optional<Row> row = export_row(state_->table, state_->replica, name, bytes);
+    const std::optional<Row> row =
+        export_row(state_->table, state_->replica, name, bytes, state_->config.cluster_version());
     return !row || visit(*row);
   });
 }
@@ -659,8 +660,9 @@ void Engine::each_row(const std::string& from, const std::string& to,
 bool Engine::find_row(const std::string& name, const std::function<void(const Row&)>& visit) const {
   state_->jobs.finish();
   const auto bytes = state_->table.get(Space::kCell, name);
+  if (!bytes) return false;
   const std::optional<Row> row =
-      bytes ? export_row(state_->table, state_->replica, name, *bytes) : std::nullopt;
+      export_row(state_->table, state_->replica, name, *bytes, state_->config.cluster_version());
   if (row) visit(*row);
   return row.has_value();
 }
@@ -690,7 +692,7 @@ void Engine::note_changes(bool on) { state_->replica.note_changes(on); }
 
 std::set<std::string> Engine::take_changed() {
   state_->jobs.finish();
-  return with_siblings(state_->table, state_->replica.take_changed());
+  return with_dependents(state_->table, state_->replica.take_changed());
 }
 
 void Engine::follow_rules(const std::vector<std::string>& fenced,

@@ -4,6 +4,8 @@
 #include <utility>
 #include <vector>
 
+#include "ap/engine/mutants.h"
+#include "ap/engine/removal_markers.h"
 #include "ap/replica/moment.h"
 #include "ap/wire/packed.h"
 #include "datatypes/data_registers.h"
@@ -15,8 +17,10 @@ namespace capstan::ap {
 namespace {
 
 std::optional<Engine::Row> export_expiry(const Table& table, const Replica& replica, ByteView name,
-                                         const Cell& cell) {
+                                         const Cell& cell, ClusterVersion version) {
   if (data::removal_of(name)) {
+    if (version >= ClusterVersion::k3) return Engine::Row{name, {}};
+    // An older member would ignore the outline, and would count the defeated additions as rows.
     return Engine::Row{name, {}, "a deletion has not reached every replica yet"};
   }
   const std::string of(name.substr(expiry_set().size()));
@@ -32,7 +36,7 @@ std::optional<Engine::Row> export_expiry(const Table& table, const Replica& repl
   return Engine::Row{name, std::to_string(moment->ms)};
 }
 
-// The tag and name of each MV.SET value of one key. `prefix` comes from siblings_prefix().
+// The tag and name of each live row with this prefix. An empty prefix selects none.
 std::vector<std::pair<LwwTag, std::string>> values_under(const Table& table,
                                                          const std::string& prefix) {
   std::vector<std::pair<LwwTag, std::string>> values;
@@ -47,10 +51,11 @@ std::vector<std::pair<LwwTag, std::string>> values_under(const Table& table,
 }  // namespace
 
 std::optional<Engine::Row> export_row(const Table& table, const Replica& replica, ByteView name,
-                                      ByteView bytes) {
+                                      ByteView bytes, ClusterVersion version) {
   if (is_tombstone(bytes)) return std::nullopt;
+  if (replica.moments().any() && is_defeated(table, name)) return std::nullopt;
   const Cell cell = decode_cell(bytes);
-  if (is_expiry(name)) return export_expiry(table, replica, name, cell);
+  if (is_expiry(name)) return export_expiry(table, replica, name, cell, version);
   Engine::Row row{name, text_of(cell, name)};
   if (const auto values = values_under(table, data::siblings_prefix(name)); values.size() > 1) {
     using enum Engine::Row::Sibling;
@@ -59,9 +64,12 @@ std::optional<Engine::Row> export_row(const Table& table, const Replica& replica
   return row;
 }
 
-std::set<std::string> with_siblings(const Table& table, std::set<std::string> names) {
+std::set<std::string> with_dependents(const Table& table, std::set<std::string> names) {
   std::set<std::string> prefixes;
-  for (const std::string& name : names) prefixes.insert(data::siblings_prefix(name));
+  for (const std::string& name : names) {
+    const bool is_marker = is_removal_marker(name) && !mutants::late_removal_ignored;
+    prefixes.insert(is_marker ? data::removal_of(name)->additions : data::siblings_prefix(name));
+  }
   for (const std::string& prefix : prefixes) {
     for (auto& [tag, name] : values_under(table, prefix)) names.insert(std::move(name));
   }

@@ -10,11 +10,12 @@
 
 namespace capstan::ap {
 
-// `bytes` is the stored cell. Returns nullopt for a tombstone, or an expiry row without a deadline.
+// `bytes` is the stored cell. Returns nullopt for a tombstone, an expiry row without a deadline or
+// a defeated addition. A marker is returned only for its outline (ap/engine/removal_markers.h).
 std::optional<Engine::Row> export_row(const Table& table, const Replica& replica, ByteView name,
-                                      ByteView bytes);
+                                      ByteView bytes, ClusterVersion version);
 
-// Adds the live siblings of the named rows, because a change can alter which one is the latest.
-std::set<std::string> with_siblings(const Table& table, std::set<std::string> names);
+// Adds the rows whose export depends on the named ones: their siblings, and a marker's additions.
+std::set<std::string> with_dependents(const Table& table, std::set<std::string> names);
 
 }  // namespace capstan::ap

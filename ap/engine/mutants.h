@@ -16,6 +16,7 @@ CAPSTAN_ENGINE_MUTANT(stop_during_long_sync);    // or while a peer is still fet
 CAPSTAN_ENGINE_MUTANT(expiry_during_sync);       // TTLs are processed while a sync is half merged
 CAPSTAN_ENGINE_MUTANT(batch_during_sync);        // a batch of commands reads a half-merged sync
 CAPSTAN_ENGINE_MUTANT(batch_answered_early);  // its writes are acknowledged before they are durable
+CAPSTAN_ENGINE_MUTANT(late_removal_ignored);  // a switch keeps an addition that it has copied
 
 // Consistency levels
 CAPSTAN_ENGINE_MUTANT(quorum_write_unconfirmed);   // a vote confirms a write that it does not cover

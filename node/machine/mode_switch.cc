@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "ap/engine/left_out_expiry.h"
+#include "ap/engine/removal_markers.h"
 #include "ap/gossip/members.h"
 #include "core/api/switch_phase.h"
 #include "core/util/limits.h"
@@ -172,6 +173,7 @@ struct ModeSwitch::Batch {
   KeyspaceStep step;
   const KeyspaceRule& rule;
   std::set<std::string>& dropped;
+  const ap::Engine& source;
   std::int64_t deadline_min = 0;  // cluster version 1 has no negative deadlines
   std::size_t seen = 0, bytes = 0;
   std::string_view in_the_way = {};
@@ -191,6 +193,11 @@ struct ModeSwitch::Batch {
     ++seen;
     in_the_way = why_not_in_log(row, rule);
     if (!in_the_way.empty()) return;
+    if (ap::is_removal_marker(row.name)) {
+      if (rule.without.empty()) return;
+      auto [name, outline] = ap::marker_outline(source.rows(), row.name);
+      return add_outline(name, std::move(outline));
+    }
     if (row.sibling == ap::Engine::Row::Sibling::kEarlier &&
         rule.sibling_rule() == SiblingRule::kLatest) {
       dropped.emplace(row.name);
@@ -231,6 +238,7 @@ bool ModeSwitch::carry(const KeyspaceRule& rule) {
       .step = {.kind = KeyspaceStep::Kind::kCarry, .prefix = rule.prefix, .about = rule.asked()},
       .rule = rule,
       .dropped = carried_.dropped,
+      .source = *engine_,
       .deadline_min = log_.mvcc().clock().absolute() ? -kNever : 0};
   const bool only_changes = carried_.stage == Carried::Stage::kChanges;
   if (!only_changes) {

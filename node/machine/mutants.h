@@ -29,6 +29,7 @@ CAPSTAN_NODE_MUTANT(orphan_ttl_dropped);      // an excluded member does not rep
 CAPSTAN_NODE_MUTANT(orphan_delete_dropped);   // nor its delete of another member's orphan
 CAPSTAN_NODE_MUTANT(orphan_persist_dropped);  // nor its removal of that orphan's TTL
 CAPSTAN_NODE_MUTANT(orphan_ttl_unlisted);     // a TTL that cannot be merged is discarded
+CAPSTAN_NODE_MUTANT(orphan_beats_removal);    // an orphaned RW.ADD undoes a concurrent RW.REM
 CAPSTAN_NODE_MUTANT(orphan_also_misrouted);   // an orphan also enters the conflict log
 CAPSTAN_NODE_MUTANT(misrouted_hidden);        // misrouted writes stay in their store
 CAPSTAN_NODE_MUTANT(misrouted_while_moving);  // rows are evicted before their keyspace has them

@@ -6,6 +6,7 @@
 
 #include "ap/engine/left_out.h"
 #include "ap/engine/left_out_expiry.h"
+#include "ap/engine/removal_markers.h"
 #include "ap/replica/moment.h"
 #include "ap/wire/packed.h"
 #include "core/util/limits.h"
@@ -69,6 +70,13 @@ class OrphanReport::Batch {
            !mutants::orphan_delete_dropped;
   }
 
+  bool loses_to_removal(const std::string& name, const ap::Cell& cell) const {
+    if (!cell.live() || mutants::orphan_beats_removal) return false;
+    const auto outline = [this](ByteView marker) { return log_.outline(rule_, marker); };
+    return ap::is_defeated(replicas_.rows, name) ||
+           ap::is_defeated_by_outline(name, replicas_.seen, outline);
+  }
+
   void add_cell(const std::string& name, const ap::Cell& cell, bool expired) {
     const std::optional<std::string> outline = log_.outline(rule_, name);
     ap::Beyond beyond = ap::beyond(cell, outline, replicas_.cut);
@@ -84,7 +92,7 @@ class OrphanReport::Batch {
       orphan.name = name;
       add(std::move(orphan));
     }
-    if (beyond.outdone || deleted_since) step_.gone.push_back(name);
+    if (beyond.outdone || deleted_since || loses_to_removal(name, cell)) step_.gone.push_back(name);
     add_outline(name, std::move(beyond.outline));
   }
 

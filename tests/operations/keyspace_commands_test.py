@@ -35,12 +35,14 @@ def a_dry_run_prints_json(cluster):
 
 
 @cluster_case([AP_IN_CP, AP_IN_AP])
-def a_switch_waits_for_the_removals_of_remove_wins_sets(cluster, _placement):
+def recent_removals_of_remove_wins_sets_do_not_block_a_switch(cluster, _placement):
     node = cluster.nodes[0]
-    node.pipeline([("RW.ADD", "a/s", "x", "y"), ("RW.REM", "a/s", "x"),
-                   ("RW.ADD", "a/t", "x"), ("RW.CLEAR", "a/t")])
-    node.cli("switch-mode", "a/", "--mode=cp")
-    assert_equal(node.pipeline([("RW.MEMBERS", "a/s"), ("RW.CARD", "a/t")]), [["y"], 0])
+    for *command, prefix in ("keyspace", "create", "a/part/"), ("switch-mode", "a/"):
+        s, t = prefix + "s", prefix + "t"
+        node.pipeline([("RW.ADD", s, "x", "y"), ("RW.REM", s, "x"),
+                       ("RW.ADD", t, "x"), ("RW.CLEAR", t)])
+        node.cli(*command, prefix, "--mode=cp")
+        assert_equal(node.pipeline([("RW.MEMBERS", s), ("EXISTS", t)]), [["y"], 0])
 
 
 main()

@@ -64,6 +64,13 @@ TEST_CASE("cluster mutants: a change to another member's orphan is reported") {
                          [] { return excluded_member_changes_orphan(true); });
 }
 
+TEST_CASE("cluster mutants: a removal wins across a switch") {
+  check_scenario_catches(ap::mutants::late_removal_ignored,
+                         [] { return removals_cross_switch(false); });
+  check_scenario_catches(node::mutants::orphan_beats_removal,
+                         [] { return removals_cross_switch(true); });
+}
+
 TEST_CASE("cluster mutants: no read returns an expired orphan") {
   cp::Mutants::set(static_cast<int>(cp::Mutant::kExpiredOrphanRead));
   CHECK(expired_orphan_is_merged(false) != "");

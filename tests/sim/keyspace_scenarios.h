@@ -9,6 +9,7 @@
 #include <set>
 #include <string>
 #include <variant>
+#include <vector>
 
 #include "ap/engine/clock_guard.h"
 #include "core/api/reply_gate.h"
@@ -190,6 +191,56 @@ inline std::string excluded_member_changes_orphan(bool persists) {
       world.log(leader)->keyspaces().answer(QuietCluster::change(kOrphans, "k/", Mode::kCp));
   const bool is_listed = left.orphans.size() == 1 && !left.orphans[0].value;
   return is_listed || !world.has_key(leader, "k/a") ? "" : "the delete is lost";
+}
+
+// Additions to remove-wins sets are concurrent with a removal and a clear. A switch excludes their
+// writer, or else begins before the leader has received the removals.
+inline std::string removals_cross_switch(bool excludes) {
+  using enum KeyspaceRequest::Action;
+  QuietCluster world(Mode::kCp);
+  REQUIRE(world.insist(0, QuietCluster::change(kCreate, "k/", Mode::kAp)));
+  REQUIRE(world.reaches_mode(0, "k/", Mode::kAp));
+  world.cluster.wait(2 * kSecond);
+  const int leader = world.leader(), other = (leader + 1) % 3;
+  REQUIRE(leader >= 0);
+  const int adder = excludes ? other : leader, remover = excludes ? leader : other;
+  const auto run = [&](int node, const std::vector<std::string>& command) {
+    const std::optional<Reply> reply = world.insist(node, redis_command(command));
+    REQUIRE(reply);
+    return std::get<DataResult>(std::get<TxnResult>(reply->body).responses.at(0).result);
+  };
+  run(remover, {"rw.rem", "k/s", "again"});
+  world.cluster.wait(20 * kMillisecond);
+  world.cluster.net->drop = [&](int, int, const node::PeerMessage& message) {
+    return QuietCluster::carries_ap_writes(message) &&
+           (excludes || !world.cluster.node(leader).machine()->rules().of("k/").fenced);
+  };
+  run(adder, {"rw.add", "k/s", "again", "kept", "removed"});
+  run(adder, {"rw.add", "k/t", "cleared"});
+  run(remover, {"rw.rem", "k/s", "removed"});
+  run(remover, {"rw.clear", "k/t"});
+  run(remover, {"rw.add", "k/t", "later"});
+
+  KeyspaceRequest to_cp = QuietCluster::change(kSwitch, "k/", Mode::kCp);
+  if (excludes) {
+    to_cp.rule.without = {world.cluster.node(other).id(), world.cluster.node((other + 1) % 3).id()};
+  }
+  REQUIRE(world.insist(leader, to_cp));
+  if (!world.reaches_mode(leader, "k/", Mode::kCp)) return "the switch is blocked";
+  world.cluster.wait(2 * kSecond);
+  if (excludes) REQUIRE(world.insist(leader, QuietCluster::change(kMergeOrphans, "k/", Mode::kCp)));
+  std::string all;
+  for (const char* key : {"k/s", "k/t"}) {
+    const DataResult members = run(leader, {"rw.members", key});
+    for (const DataResult& member : std::get<std::vector<DataResult>>(members.value)) {
+      all += ' ' + std::get<std::string>(member.value);
+    }
+  }
+  if (all != " again kept later") return "the sets hold" + all;
+  const KeyspacesResult left =
+      world.log(leader)->keyspaces().answer(QuietCluster::change(kOrphans, "k/", Mode::kCp));
+  if (excludes && left.orphans.size() != 2) return "a defeated orphan is not listed";
+  return world.log(leader)->mvcc().moments().any() ? "a marker has reached CP mode" : "";
 }
 
 // An orphan expires between its report and its merge. Every member is read during the merge.

@@ -35,6 +35,11 @@ TEST_CASE("keyspaces: a change to another member's orphan is reported") {
   CHECK(excluded_member_changes_orphan(true) == "");
 }
 
+TEST_CASE("keyspaces: a removal wins over a concurrent addition across a switch") {
+  CHECK(removals_cross_switch(false) == "");
+  CHECK(removals_cross_switch(true) == "");
+}
+
 TEST_CASE("keyspaces: no read returns an orphan that expired before its merge") {
   CHECK(expired_orphan_is_merged(false) == "");
   CHECK(expired_orphan_is_merged(true) == "");

@@ -136,6 +136,7 @@ TEST_CASE("ap expiry: a moment is told of while it counts, and a lease in its pl
                    .key = "k", .value = "v", .lease = std::get<LeaseGrantResult>(granted.body).id});
   CHECK(told("k").starts_with("leases exist"));
   world.run_data(0, {"rw.rem", "shut", "x"});
+  world.cluster_version = ClusterVersion::k2;
   std::set<std::string_view> reasons;
   world.engine(0).each_row({}, {}, [&](const Engine::Row& row) {
     reasons.insert(row.in_the_way);
