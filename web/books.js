@@ -4,6 +4,9 @@ import { element } from './dom.js';
 const INTERVAL_MS = 2000;
 const FATES = [['survived', ''], ['superseded', ''], ['merged', ''], ['lost', 'lost'], ['expired', '']];
 
+// A node builds one report at a time, so the groups take turns.
+let queue = Promise.resolve();
+
 export class Books {
   constructor(list, post) {
     this.list = list;
@@ -17,8 +20,10 @@ export class Books {
     if (cluster.isCut()) this.wanted = true;
     const here = cluster.nodes.find((node) => !node.silent);
     if (cluster.isCut() || !this.wanted || !here || now < this.next) return;
+    this.next = Infinity;
+    queue = queue.then(() => this.post('ap', here.name, `heal-report?epoch=${cluster.epoch ?? 0}`));
+    const report = await queue;
     this.next = now + INTERVAL_MS;
-    const report = await this.post('ap', here.name, `heal-report?epoch=${cluster.epoch ?? 0}`);
     if (report.type !== 'heal_report') return; // it is asked again
     this.wanted = report.writes > 0 && !report.settled;
     if (report.writes > 0) this.#show(report);

@@ -51,4 +51,4 @@ export function fill(table, rows) {
  * @param {{mode: string}[]} clusters
  */
 export const colorOf = (cluster, clusters) =>
-  `--series-${(clusters.filter(({ mode }) => mode === 'ap').indexOf(cluster) + 1) % 7}`;
+  `--series-${(clusters.filter(({ mode }) => mode === 'ap').indexOf(cluster) % 6) + 1}`;

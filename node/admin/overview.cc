@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <nlohmann/json.hpp>
+#include <span>
 #include <utility>
 
 #include "net/http/http_relay.h"
@@ -17,7 +18,8 @@ namespace {
 constexpr Micros kInterval = 200 * kMillisecond;
 constexpr Micros kStatusPatience = kSecond;
 constexpr Micros kRelayPatience = 5 * kSecond;  // as the command line
-constexpr std::size_t kKeyspacesShown = 4;
+// This bounds the load on the nodes. With more groups, a snapshot takes several intervals.
+constexpr std::size_t kGroupsPerInterval = 8;
 constexpr std::size_t kRelaysMax = 32;                    // each holds a connection
 constexpr std::size_t kRelayBytesMax = 64 * 1024 * 1024;  // of all incomplete responses
 
@@ -100,11 +102,11 @@ void Overview::follow_keyspaces() {
   if (!config_.beside.empty()) return;
   std::vector<std::shared_ptr<Group>> groups{groups_.front()};
   groups.front()->epoch = rules.own().epoch;
-  std::size_t ap_count = 0, cp_count = 0;
+  std::size_t cp_count = 0;
   for (const KeyspaceRule& rule : rules.all()) {
     if (rule.group() == rules.own().group()) continue;
     // All CP keyspaces share one Raft group and its counters, so the first stands for them.
-    if (rule.mode == Mode::kAp ? ++ap_count > kKeyspacesShown : ++cp_count > 1) continue;
+    if (rule.mode == Mode::kCp && ++cp_count > 1) continue;
     const auto known =
         std::ranges::find(groups_, rule.epoch, [](const auto& group) { return group->epoch; });
     groups.push_back(known != groups_.end() ? *known : group_with_self(rule.mode));
@@ -115,11 +117,22 @@ void Overview::follow_keyspaces() {
 }
 
 void Overview::ask_all() {
-  if (latest_->viewers.empty()) return timer_.cancel();
-  if (waiting_ > 0) publish();  // who is silent must not hold up the others
-  follow_keyspaces();
+  if (latest_->viewers.empty()) {
+    next_group_ = 0;
+    return timer_.cancel();
+  }
+  if (next_group_ == 0) {
+    if (std::exchange(unpublished_, false)) publish();  // who is silent must not hold up the others
+    follow_keyspaces();
+  }
+  const std::size_t end = std::min(next_group_ + kGroupsPerInterval, groups_.size());
+  const auto batch = std::span(groups_).first(end).subspan(next_group_);
+  next_group_ = end % groups_.size();
+  unpublished_ = next_group_ == 0;
+  const Micros now = loop_.now().monotonic;
   std::vector<std::pair<std::shared_ptr<Group>, std::shared_ptr<Seen>>> asked;
-  for (const auto& group : groups_) {
+  for (const auto& group : batch) {
+    group->polled = now;
     for (const std::shared_ptr<Seen>& seen : group->nodes) {
       if (!std::exchange(seen->asked, true)) asked.emplace_back(group, seen);
     }
@@ -129,7 +142,7 @@ void Overview::ask_all() {
     ask_status(*seen, group->epoch, [this, group, seen](std::string json) {
       seen->asked = false;
       if (!json.empty()) heard(*group, *seen, std::move(json));
-      if (--waiting_ == 0) publish();
+      if (--waiting_ == 0 && std::exchange(unpublished_, false)) publish();
     });
   }
 }
@@ -191,12 +204,15 @@ std::string Overview::picture(bool with_keyspaces) const {
              ",\"epoch\":" + std::to_string(group->epoch.value);
     }
     out += ",\"nodes\":[";
+    // The time that the later groups took is not silence.
+    const Micros as_of = now.monotonic - (groups_.back()->polled - group->polled);
     for (const std::shared_ptr<Seen>& seen : group->nodes) {
       if (out.back() != '[') out += ',';
+      const Micros silence = std::max<Micros>(as_of - seen->heard, 0);
       out +=
           "{\"name\":" + json_of(seen->name) +
           ",\"address\":" + json_of(seen->at ? to_text(*seen->at) : "") + ",\"silent_ms\":" +
-          std::to_string(seen->reply.empty() ? -1 : (now.monotonic - seen->heard) / kMillisecond) +
+          std::to_string(seen->reply.empty() ? -1 : silence / kMillisecond) +
           ",\"reply\":" + (seen->reply.empty() ? "null" : seen->reply) + '}';
     }
     out += "]}";

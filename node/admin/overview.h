@@ -56,6 +56,7 @@ class Overview {
     std::vector<std::shared_ptr<Seen>> nodes;
     std::string keyspace = {};  // its prefix
     Epoch epoch = {};           // that nodes are asked for; 0: all they have
+    Micros polled = 0;
   };
   // What all who look share; it outlives whichever goes first.
   struct Latest {
@@ -84,6 +85,8 @@ class Overview {
   std::unique_ptr<net::HttpClient> http_;
   net::Timer timer_;
   std::size_t waiting_ = 0;
+  std::size_t next_group_ = 0;  // to poll
+  bool unpublished_ = false;    // every group has been polled since the last snapshot
   std::size_t relays_ = 0;
   std::size_t relay_bytes_ = 0;
   std::shared_ptr<Latest> latest_ = std::make_shared<Latest>();

@@ -429,13 +429,15 @@ for (const mode of ['cp', 'ap']) {
     try {
       const ready = () => fetch(`http://${address}/readyz`).then(({ ok }) => ok, () => false);
       for (let i = 0; i < 400 && !(await ready()); ++i) await delay(50);
-      for (const command of ['keyspace create a/ --mode=ap', 'keyspace create c/ --mode=cp',
+      const more = Array.from({ length: 9 }, (_, i) => `more${i}/`);
+      for (const command of [...more.map((prefix) => `keyspace create ${prefix} --mode=ap`),
+        'keyspace create a/ --mode=ap', 'keyspace create c/ --mode=cp',
         'put a/k in-a/k', 'put c/k in-c/k', 'put k in-k', 'user add root:sesame',
         'user grant root root', 'auth enable'])
         execFileSync(program, [...command.split(' '), `--endpoints=${address}`]);
       const page = await open(`http://${address}/`, {}, 1);
       await logIn(page, 'root', 'sesame');
-      await page.locator(nodeRow('AP a/ n1')).waitFor();
+      for (const prefix of ['a/', ...more]) await page.locator(nodeRow(`AP ${prefix} n1`)).waitFor();
       await page.locator(nodeRow(mode === 'ap' ? 'CP c/ n1' : 'CP n1')).waitFor();
       await sees(page, '.group', /is leader in term/);
       const keys = await listedKeys(page, 'Keys 1 to 3');
