@@ -136,6 +136,14 @@ void Members::seal_log() {
     return;
   log.stage = LogFounder::Stage::kSealed;
   log.disk = config_.node;
+  for (const GroupMember& each : group_.all()) {
+    if (each.standing == Standing::kMember) log.voters.push_back(each.member.id);
+  }
+  // Fewer than three voters cannot survive the loss of a disk in any case.
+  if (log.voters.size() < 3 || log.voters.size() > kMembersMax ||
+      config_.cluster_version() < ClusterVersion::k3 || mutants::log_founded_alone) {
+    log.voters.clear();
+  }
   group_.merge(log);
   changed(true);
 }

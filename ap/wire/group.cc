@@ -4,11 +4,14 @@
 #include <tuple>
 #include <utility>
 
+#include "core/util/limits.h"
+
 namespace capstan::ap {
 namespace {
 
 constexpr std::uint8_t kGroupFormat = 1;
 constexpr std::uint8_t kGroupFormatWithDeparture = 2;
+constexpr std::uint8_t kGroupFormatWithVoters = 3;
 constexpr std::size_t kTextMax = 1024;
 constexpr std::size_t kUrlsMax = 16;
 
@@ -23,6 +26,7 @@ auto state_rank(const GroupMember& of) {
 }
 
 std::uint8_t format_of(const Group& group) {
+  if (!group.log_founder().voters.empty()) return kGroupFormatWithVoters;
   const bool extended = std::ranges::any_of(group.all(), [](const GroupMember& each) {
     return each.reinstatements > 0 || each.irrevocable || each.forced;
   });
@@ -87,6 +91,10 @@ std::string encode_group(const Group& group) {
   put_varint(out, log.round);
   put_u64(out, log.member.value);
   if (log.disk) put_u64(out, log.disk.value);
+  if (format == kGroupFormatWithVoters) {
+    put_varint(out, log.voters.size());
+    for (const MemberId voter : log.voters) put_u64(out, voter.value);
+  }
   put_varint(out, group.all().size());
   for (const GroupMember& each : group.all()) {
     put_u64(out, each.member.id.value);
@@ -112,6 +120,13 @@ Group read_group(Reader& in) {
   const std::uint8_t stage = read_flags(in, 3) & 3;
   LogFounder log{kStages[stage], in.varint(), {in.u64()}};
   if (stage >= 2 && !(log.disk = {in.u64()})) in.reject();
+  const std::uint64_t voters = format == kGroupFormatWithVoters ? in.varint() : 0;
+  if (voters > (log.disk ? kMembersMax : 0)) in.reject();
+  for (std::uint64_t i = 0; i < voters && in.ok(); ++i) {
+    const MemberId voter{in.u64()};
+    if (i > 0 && voter <= log.voters.back()) in.reject();
+    log.voters.push_back(voter);
+  }
   group.merge(log);
   const std::uint64_t count = in.varint();
   if (count > Group::kEverMax || !in.plausible(count, 13)) in.reject();
@@ -128,7 +143,7 @@ Group read_group(Reader& in) {
     for (std::uint64_t u = 0; u < urls && in.ok(); ++u) {
       each.member.client_urls.push_back(read_text(in));
     }
-    if (format == kGroupFormatWithDeparture) {
+    if (format != kGroupFormat) {
       each.reinstatements = in.varint();
       const std::uint8_t flags = read_flags(in, 3);
       each.irrevocable = (flags & 1) != 0;
@@ -136,6 +151,9 @@ Group read_group(Reader& in) {
     }
     if (i > 0 && !(group.all().back().member.id < each.member.id)) in.reject();
     if (in.ok()) group.merge(std::move(each));
+  }
+  for (const MemberId voter : log.voters) {
+    if (group.find(voter) == nullptr) in.reject();
   }
   if (format != format_of(group)) in.reject();
   return group;

@@ -50,6 +50,9 @@ struct LogFounder {
   std::uint64_t round = 0;
   MemberId member = {};  // 0: nobody wants one
   NodeId disk = {};      // with which it sealed; 0: not yet, or an older version did
+  // The sorted members that bootstrap the log together; requires cluster version 3. If it is empty,
+  // `member` bootstraps alone.
+  std::vector<MemberId> voters = {};
   friend auto operator<=>(const LogFounder&, const LogFounder&) = default;
 };
 

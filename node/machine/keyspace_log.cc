@@ -39,7 +39,9 @@ void KeyspaceLog::begin_turn() {
 void KeyspaceLog::tick() {
   if (!engine_) return;
   if (++ticks_ % kMemberTicks == 0) follow_members();
-  if (!in_use_ && engine_->raft().established() && has_everybody()) own_.use_log();
+  if (in_use_) return;
+  if (engine_->raft().standing() == cp::Standing::kFresh) excuse_removed_voters();
+  if (engine_->raft().established() && has_everybody()) put_into_use();
 }
 
 void KeyspaceLog::end_turn() {
@@ -82,14 +84,59 @@ void KeyspaceLog::begin(std::unique_ptr<Store> store) {
   const bool may_be_lost =
       founder.stage == ap::LogFounder::Stage::kInUse && config.members.size() > 1 &&
       std::ranges::count(store->recovered.records, RecordType::kEntry, &RecoveredRecord::type) == 0;
-  config.joins = founder.member != config.self || !same_disk || may_be_lost;
+  std::vector<MemberId> voters = founder.voters;
+  if (voters.empty() && same_disk && founder.member == config.self) voters = {config.self};
+  config.joins = !std::ranges::binary_search(voters, config.self) ||
+                 (may_be_lost && !mutants::log_bootstrapped_twice);
   if (!config.joins) {
-    std::erase_if(config.members, [&](const Member& each) { return each.id != config.self; });
+    config.members.clear();
+    for (const MemberId id : voters) {
+      config.members.push_back(own_.members().group().find(id)->member);
+    }
   }
   engine_ = table_.start(kRaftGroup, std::move(config), std::move(store)).cp();
   trace(Level::kInfo, "keyspace_log",
         config_.name + " joined the Raft group that manages keyspaces");
   begun_();
+}
+
+// A bootstrap needs a Hello from every voter, and a removed member sends none. Raft is told that
+// its disk is damaged, so it counts in no quorum until the first leader removes it.
+void KeyspaceLog::excuse_removed_voters() {
+  constexpr Actor kNoDisk{{2}, 1};  // real node IDs are odd
+  const ap::Members& members = own_.members();
+  const auto may_hold_log = [&](MemberId peer) {
+    const std::optional<cp::Standing> standing = engine_->raft().standing_of(peer);
+    return members.counts(peer) && standing.value_or(cp::Standing::kNormal) == cp::Standing::kNormal;
+  };
+  if (mutants::removed_voter_awaited || members.standing() == ap::Standing::kRemoved ||
+      std::ranges::any_of(members.peers(), may_hold_log)) {
+    return;
+  }
+  for (const MemberId voter : members.group().log_founder().voters) {
+    if (members.is_peer(voter) || engine_->raft().standing_of(voter)) continue;
+    engine_->receive(voter, {{}, cp::Hello{cp::Standing::kImpaired, kNoDisk, {}}});
+  }
+}
+
+// A member that loses its disk later learns the voters from an entry, and a bootstrap writes none.
+// The leader therefore commits a membership change without effect.
+void KeyspaceLog::put_into_use() {
+  const ap::Members& members = own_.members();
+  if (members.group().log_founder().voters.empty()) return own_.use_log();
+  const cp::Raft& raft = engine_->raft();
+  const Member* self = raft.config().record(config_.self);
+  if (first_entry_.succeeded() || mutants::first_voters_unlogged) {
+    // Members that have no vote yet would become unready.
+    const auto votes = [&](MemberId voter) { return raft.hears(voter); };
+    if (std::ranges::all_of(raft.config().voters, votes)) own_.use_log();
+  } else if (!first_entry_.waits() && self != nullptr) {
+    first_entry_.submit(*engine_,
+                        MemberChangeRequest{.action = MemberChangeRequest::Action::kUpdate,
+                                            .member = config_.self,
+                                            .peer = self->peer,
+                                            .confirmed = true});
+  }
 }
 
 // One that joined is named by the log behind all that was agreed on without it.
@@ -162,8 +209,9 @@ bool KeyspaceLog::takes_keyspaces() const {
   return in_use_ && has_everybody() && (!is_first || own_.members().known_to_all());
 }
 
-// Until the log is in use, only its founder is certain to know who votes.
+// Until the log is in use, only a founder that began alone is certain to know who votes.
 bool KeyspaceLog::misses_founder() const {
+  if (!own_.members().group().log_founder().voters.empty()) return false;
   const MemberId founder = own_.members().group().log_founder().member;
   if (in_use_ || founder == config_.self || !own_.members().counts(founder)) return false;
   StatusResult status;

@@ -1,15 +1,21 @@
 // The log that a cluster of --mode=ap has for its keyspaces: which there are must be agreed on, and
 // some are in CP mode. It begins with the first of them, so that who needs none pays for none.
 //
-//   keyspace create ─► the node that was asked begins it, once all agree on that (ap/wire/group.h)
-//                   ─► the others open their part, and are taken into it one by one
+//   keyspace create ─► the node that was asked names the first voters (ap/wire/group.h)
+//                   ─► they bootstrap together like a CP cluster, so a minority may lose its disks
 //                   ─► once all vote there, and all know that it is in use, it takes the request
 //   who comes to the group later, or leaves it, does so in the log, too
 //
 // A node that knows the log to be in use and has not read it yet cannot tell which keys are in AP
 // mode: what it is asked waits for that. So it does, for a moment, on a node that begins with an
 // empty disk, until another has told it whether there is a log. For one that is not in use nobody
-// waits: while it has few voters, a single lost disk may stop it for good.
+// waits.
+//
+// With fewer than three members, or before cluster version 3, the node that was asked bootstraps
+// alone and adds the others one by one. A single lost disk can then stop the log permanently.
+//
+// Invariants: all first voters start from the same configuration. An empty store takes part in no
+// bootstrap once the log is in use. A committed entry names the voters by then.
 #pragma once
 
 #include <cstdint>
@@ -56,6 +62,8 @@ class KeyspaceLog {
  private:
   void look();
   void begin(std::unique_ptr<Store> store);
+  void excuse_removed_voters();
+  void put_into_use();
   bool knows_rules() const;
   bool has_everybody() const;
   bool misses_founder() const;
@@ -77,6 +85,7 @@ class KeyspaceLog {
   std::optional<Micros> since_;   // the first turn
   cp::Engine* engine_ = nullptr;  // owned by the table
   InternalRequests requests_;     // for a change of members
+  InternalRequests first_entry_;  // which names the first voters
   std::uint64_t ticks_ = 0;
   std::shared_ptr<char> life_ = std::make_shared<char>();  // the store may be opened after us
 };

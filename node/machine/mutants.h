@@ -24,6 +24,11 @@ CAPSTAN_NODE_MUTANT(founding_rows_kept);         // it keeps the keys that have 
 CAPSTAN_NODE_MUTANT(request_ids_move_late);      // a retry right after a switch applies again
 CAPSTAN_NODE_MUTANT(version_store_not_retried);  // a failed write of the cluster version is final
 
+// The bootstrap of the keyspace log
+CAPSTAN_NODE_MUTANT(removed_voter_awaited);   // it waits for a voter that was removed
+CAPSTAN_NODE_MUTANT(log_bootstrapped_twice);  // the first voters repeat it on empty disks
+CAPSTAN_NODE_MUTANT(first_voters_unlogged);   // no entry names the first voters
+
 // Orphans and misrouted writes
 CAPSTAN_NODE_MUTANT(orphan_ttl_dropped);      // an excluded member does not report its TTLs
 CAPSTAN_NODE_MUTANT(orphan_delete_dropped);   // nor its delete of another member's orphan

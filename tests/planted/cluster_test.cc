@@ -37,6 +37,17 @@ TEST_CASE("cluster mutants: a new disk waits for its vote in a new Raft group") 
                          voters_are_replaced_during_log_creation);
 }
 
+TEST_CASE("cluster mutants: an AP cluster bootstraps exactly one Raft group") {
+  check_scenario_catches(ap::mutants::log_founded_alone,
+                         [] { return disk_is_lost_during_log_creation(0, 0, true); });
+  check_scenario_catches(node::mutants::removed_voter_awaited,
+                         [] { return disk_is_lost_during_log_creation(0, 0, false); });
+  check_scenario_catches(node::mutants::first_voters_unlogged,
+                         [] { return disk_is_lost_during_log_creation(0, kSecond, true); });
+  check_scenario_catches(node::mutants::log_bootstrapped_twice, first_voters_lose_log);
+  check_scenario_catches(node::mutants::log_founder_removed, sole_log_voter_is_removed);
+}
+
 TEST_CASE("cluster mutants: a replica with salvaged writes confirms no fence") {
   check_scenario_catches(node::mutants::unfilled_part_reported, keys_leave_during_salvage);
 }

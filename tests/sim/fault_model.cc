@@ -30,7 +30,10 @@ void FaultModel::turned(int number) {
   if (!has_log_) {
     const ap::LogFounder& founder = machine.ap_engine()->members().group().log_founder();
     has_log_ = founder.stage != ap::LogFounder::Stage::kWanted;
-    if (has_log_) committed_.config.voters = {founder.member};
+    if (has_log_) {
+      committed_.config.voters =
+          founder.voters.empty() ? std::vector{founder.member} : founder.voters;
+    }
   }
   if (machine.log() != nullptr) {
     const cp::Raft& raft = machine.log()->raft();

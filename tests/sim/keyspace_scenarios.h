@@ -52,8 +52,8 @@ inline std::string voters_are_replaced_during_log_creation() {
   };
   world.cluster.node(0).submit(create, [](const Reply&) {});
   world.cluster.wait(3 * kSecond);
-  REQUIRE(world.leader() == 0);
-  REQUIRE(world.log(0)->raft().config().voters.size() == 4);
+  REQUIRE(world.leader() >= 0);
+  REQUIRE(world.log(4)->raft().standing() == cp::Standing::kFresh);
   unreachable.insert(1);
   world.cluster.world.after(3 * kSecond, [&] { unreachable.erase(1); });
   for (const int node : {1, 2}) {
@@ -62,6 +62,71 @@ inline std::string voters_are_replaced_during_log_creation() {
   }
   unreachable.clear();
   return world.insist(0, create) ? "" : "the keyspace cannot be created";
+}
+
+// Node 0 of an AP cluster begins to create the first keyspace. `victim` loses its disk `delay`
+// after another member has opened the Raft log. It returns empty, or else it is removed, and then
+// it has never sent a Raft message.
+inline std::string disk_is_lost_during_log_creation(int victim, Micros delay, bool returns) {
+  using enum KeyspaceRequest::Action;
+  QuietCluster world(Mode::kAp);
+  const int survivor = (victim + 1) % 3;
+  world.cluster.net->drop = [&](int from, int, const node::PeerMessage& message) {
+    return !returns && from == victim && std::holds_alternative<cp::Message>(message);
+  };
+  world.cluster.node(0).submit(QuietCluster::change(kCreate, "a/", Mode::kCp), [](const Reply&) {});
+  REQUIRE(world.cluster.within(5 * kSecond, [&] { return world.log(1) != nullptr; }, 100));
+  world.cluster.wait(delay);
+  if (returns) {
+    world.replace_disk(victim);
+  } else {
+    world.cluster.node(victim).crash(false);
+    world.cluster.wait(3 * kSecond);
+    const MemberChangeRequest removal{.action = MemberChangeRequest::Action::kRemove,
+                                      .member = world.cluster.node(victim).id()};
+    if (!world.insist(survivor, removal)) return "the member cannot be removed";
+  }
+  const bool created = world.insist(survivor, QuietCluster::change(kCreate, "k/", Mode::kCp)) &&
+                       world.reaches_mode(survivor, "k/", Mode::kCp);
+  if (!created) return "no keyspace can be created";
+  REQUIRE(world.insist(survivor, PutRequest{.key = "k/a", .value = "v"}));
+  return world.has_key(returns ? victim : survivor, "k/a") ? "" : "the member does not recover";
+}
+
+// Every first voter loses its disk after the first keyspace. Only gossip tells them of the log.
+inline std::string first_voters_lose_log() {
+  QuietCluster world(Mode::kAp);
+  REQUIRE(world.insist(0, QuietCluster::change(KeyspaceRequest::Action::kCreate, "k/", Mode::kCp)));
+  REQUIRE(world.reaches_mode(0, "k/", Mode::kCp));
+  world.cluster.net->drop = [](int, int, const node::PeerMessage& message) {
+    return std::holds_alternative<cp::Message>(message);
+  };
+  for (int node = 0; node < 3; ++node) {
+    world.cluster.wait(2 * kSecond);
+    world.replace_disk(node);
+  }
+  world.cluster.net->drop = nullptr;
+  world.cluster.wait(5 * kSecond);
+  return world.leader() < 0 ? "" : "a second log has begun";
+}
+
+// During a rolling upgrade, one member bootstraps the Raft log alone and then crashes.
+inline std::string sole_log_voter_is_removed() {
+  Options options;
+  options.upgrade = true;
+  QuietCluster world(Mode::kAp, 5, options);
+  world.cluster.net->drop = [](int, int, const node::PeerMessage& message) {
+    return std::holds_alternative<cp::Message>(message);
+  };
+  world.cluster.node(0).submit(
+      QuietCluster::change(KeyspaceRequest::Action::kCreate, "k/", Mode::kCp), [](const Reply&) {});
+  REQUIRE(world.cluster.within(5 * kSecond, [&] { return world.log(1) != nullptr; }));
+  world.cluster.node(0).crash(false);
+  world.cluster.wait(3 * kSecond);
+  const MemberChangeRequest removal{.action = MemberChangeRequest::Action::kRemove,
+                                    .member = world.cluster.node(0).id()};
+  const std::optional<Reply> reply = world.cluster.ask(1, removal, 5 * kSecond);
+  return reply && reply->outcome == Outcome::kFailed ? "" : "the only voter is removed";
 }
 
 // Keys move from the default AP group into a CP keyspace. A replica has salvaged one of them, and

@@ -20,6 +20,25 @@ TEST_CASE("keyspaces: readiness paces disk replacement while the Raft group is c
   CHECK(voters_are_replaced_during_log_creation() == "");
 }
 
+TEST_CASE("keyspaces: the Raft group survives a lost disk at any step of its creation") {
+  for (int victim = 0; victim < 3; ++victim) {
+    CAPTURE(victim);
+    CHECK(disk_is_lost_during_log_creation(victim, 0, false) == "");
+    for (const Micros delay : {0, 2, 20, 60, 110, 150, 250, 1000}) {
+      CAPTURE(delay);
+      CHECK(disk_is_lost_during_log_creation(victim, delay * kMillisecond, true) == "");
+    }
+  }
+}
+
+TEST_CASE("keyspaces: a Raft group that was in use is never bootstrapped again") {
+  CHECK(first_voters_lose_log() == "");
+}
+
+TEST_CASE("keyspaces: the only voter of a new Raft group cannot be removed") {
+  CHECK(sole_log_voter_is_removed() == "");
+}
+
 TEST_CASE("keyspaces: a salvaged key moves into a new CP keyspace") {
   CHECK(keys_leave_during_salvage() == "");
 }

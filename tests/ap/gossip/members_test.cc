@@ -62,6 +62,23 @@ TEST_CASE("group: views of one cluster merge to the same, in any order and howev
   }
 }
 
+TEST_CASE("group: the first voters of the log are sorted, known members") {
+  const auto survives_encoding = [](const std::vector<MemberId>& voters, char format) {
+    Group group;
+    for (const std::uint64_t id : {1U, 2U, 3U}) group.merge(GroupMember{{.id = {id}, .name = ""}});
+    group.merge(LogFounder{LogFounder::Stage::kSealed, 1, {1}, {7}, voters});
+    const std::string bytes = encode_group(group);
+    CHECK(bytes.front() == format);
+    Reader in(bytes);
+    return read_group(in) == group && in.done();
+  };
+  CHECK(survives_encoding({}, 1));
+  CHECK(survives_encoding({{1}, {2}, {3}}, 3));
+  CHECK(!survives_encoding({{1}, {3}, {2}}, 3));
+  CHECK(!survives_encoding({{1}, {2}, {2}}, 3));
+  CHECK(!survives_encoding({{1}, {2}, {4}}, 3));
+}
+
 TEST_CASE(
     "ap members: a new node joins at one address, catches up, and then serves like the others") {
   EngineWorld world(3);
