@@ -5,6 +5,7 @@
 #include <utility>
 
 #include "ap/engine/engine_state.h"
+#include "ap/engine/mutants.h"
 #include "core/util/limits.h"
 #include "core/util/trace.h"
 #include "datatypes/data_expiry.h"
@@ -217,7 +218,8 @@ void Engine::end_turn() {
     s.jobs.running() ? s.resume_job() : s.jobs.run_waiting();
     if (s.jobs.running()) {
       s.send_heartbeats();
-      s.watches.advance();  // watches read only durable changes, so they need not wait
+      // Watches read only durable changes, so they need not wait.
+      if (!mutants::watches_wait_for_job) s.watches.advance();
     } else {
       s.flush();
     }

@@ -10,6 +10,7 @@
 #include "ap/engine/stop_handover.h"
 #include "tests/ap/engine/recovery_scenarios.h"
 #include "tests/ap/engine/removals.h"
+#include "tests/ap/engine/watch_scenarios.h"
 #include "tests/ap/replica/directed.h"
 
 namespace capstan::ap::test {
@@ -101,6 +102,12 @@ TEST_CASE("mutants: every broken rule of the replica is caught") {
     CHECK(row.second() != "");
   }
   CHECK(old_count_returns(false) == "");
+}
+
+TEST_CASE("mutants: watches advance while a long command is suspended") {
+  CHECK(watch_catches_up_during_long_command() == "");
+  const Planted planted(mutants::watches_wait_for_job);
+  CHECK(watch_catches_up_during_long_command() != "");
 }
 
 TEST_CASE("mutants: a stopping replica waits for a repair that it writes during the stop") {

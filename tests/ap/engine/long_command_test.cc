@@ -14,6 +14,7 @@
 #include "core/storage/table_snapshot.h"
 #include "tests/ap/engine/engine_world.h"
 #include "tests/ap/engine/redis_text.h"
+#include "tests/ap/engine/watch_scenarios.h"
 
 namespace capstan::ap::test {
 namespace {
@@ -102,6 +103,10 @@ TEST_CASE("ap long commands: clients, peers and the status see all of a command 
   CHECK(world.await(read) == "0; 3000");
   CHECK(world.run_until_equal(kSecondTicks) >= 0);
   CHECK(redis(world, 1, "scard s; scard t") == "0; 3000");
+}
+
+TEST_CASE("ap long commands: a watch catches up meanwhile") {
+  CHECK(watch_catches_up_during_long_command() == "");
 }
 
 TEST_CASE("ap long commands: the status counts the writes that were acknowledged before") {
