@@ -9,6 +9,7 @@
 #include "ap/engine/engine_state.h"
 #include "ap/engine/exported_rows.h"
 #include "ap/engine/left_out.h"
+#include "ap/engine/scan_page.h"
 #include "ap/wire/packed.h"
 #include "core/api/reply_gate.h"
 #include "core/storage/table_snapshot.h"
@@ -284,7 +285,8 @@ bool Engine::State::reads_staged_rows(const RequestBody& body) {
   const auto check = [&](const KeyBounds& bounds) { current &= replica.is_current(bounds); };
   const auto check_key = [&](ByteView key) { check(KeyBounds(KeyRange{std::string(key), {}})); };
   check_key(SyncStage::kUsersKey);
-  each_named_range(body, check);
+  const std::optional<KeyBounds> page = scan_page_bounds(replica, table, body);
+  page ? check(*page) : each_named_range(body, check);
   if (uses_lease(body)) check_key(SyncStage::kLeasesKey);
   const auto* txn = std::get_if<TxnRequest>(&body);
   if (uses_keys_of_lease(body) || (txn != nullptr && has_script(*txn))) {

@@ -18,6 +18,7 @@ CAPSTAN_ENGINE_MUTANT(batch_during_sync);        // a batch of commands reads a 
 CAPSTAN_ENGINE_MUTANT(batch_answered_early);  // its writes are acknowledged before they are durable
 CAPSTAN_ENGINE_MUTANT(late_removal_ignored);  // a switch keeps an addition that it has copied
 CAPSTAN_ENGINE_MUTANT(watches_wait_for_job);  // no watch stream is woken during a long command
+CAPSTAN_ENGINE_MUTANT(page_ends_early);       // deleted keys count toward the end of a SCAN page
 
 // Consistency levels
 CAPSTAN_ENGINE_MUTANT(quorum_write_unconfirmed);   // a vote confirms a write that it does not cover

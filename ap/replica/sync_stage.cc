@@ -163,8 +163,7 @@ void SyncStage::clear() {
   full_ = has_waiter_ = false;
   held_ = trimmed_ = {};
   keys_.clear();
-  awaited_.clear();
-  is_awaited_.reset();
+  small_reads_ = large_reads_ = {};
   listing_.reset();
 }
 
@@ -282,15 +281,15 @@ bool SyncStage::is_current(const KeyBounds& bounds) {
        at != keys_.end() && bounds.contains(at->first) && buckets.size() <= kSmallReadMax; ++at) {
     buckets.push_back(at->second);
   }
-  if (full_ || buckets.size() > kSmallReadMax) {
-    has_waiter_ = true;
-    return false;
-  }
+  // A large read names its next buckets when it is retried.
+  const bool is_large = full_ || buckets.size() > kSmallReadMax;
+  has_waiter_ = has_waiter_ || is_large;
+  BucketQueue& queue = is_large ? large_reads_ : small_reads_;
   for (const Bucket bucket : buckets) {
-    if (!is_awaited_[bucket]) awaited_.push_back(bucket);
-    is_awaited_.set(bucket);
+    if (!queue.entered[bucket]) queue.buckets.push_back(bucket);
+    queue.entered.set(bucket);
   }
-  return buckets.empty();
+  return buckets.empty() && !full_;
 }
 
 // In the background, the disk sets the pace. A request waits for the disk only if the memtable has
@@ -298,7 +297,7 @@ bool SyncStage::is_current(const KeyBounds& bounds) {
 bool SyncStage::can_publish(bool paused) const {
   constexpr std::size_t kReserveBytes = std::size_t{16} << 20;
   if (!is_publishing()) return false;
-  const std::size_t reserve = !awaited_.empty() ? kReserveBytes
+  const std::size_t reserve = !small_reads_.buckets.empty() ? kReserveBytes
                               : has_waiter_     ? kReserveBytes / 2
                                                 : 0;
   if (table_.bytes() > options_.table_bytes_max + reserve) return false;
@@ -314,13 +313,15 @@ void SyncStage::publish() {
   if (listing_ && !listing_->advance()) return;
   has_waiter_ = false;
   std::size_t bytes = 0;
-  if (awaited_.empty()) {
+  std::deque<Bucket>& awaited =
+      small_reads_.buckets.empty() ? large_reads_.buckets : small_reads_.buckets;
+  if (awaited.empty()) {
     for (std::size_t b = 0; b < kBuckets && bytes < options_.slice_bytes; ++b) {
       bytes += merge_bucket(static_cast<Bucket>(b));
     }
   }
-  for (; !awaited_.empty() && bytes < options_.slice_bytes; awaited_.pop_front()) {
-    bytes += merge_bucket(awaited_.front());
+  for (; !awaited.empty() && bytes < options_.slice_bytes; awaited.pop_front()) {
+    bytes += merge_bucket(awaited.front());
   }
   if (std::ranges::all_of(pieces_, [](std::uint32_t count) { return count == 0; })) finish();
   if (journal_.has_records()) last_step_ = journal_.next_number();

@@ -5,7 +5,7 @@
 // Readers see nothing of a sync until a checkpoint holds all of it. The publication then finishes
 // without the peer, also after a restart. It merges one bucket after the other. A request runs only
 // when is_current() holds for its keys, and their buckets go first. Each request therefore sees the
-// whole sync, and waits for a few buckets at most unless it reads many of the staged rows.
+// whole sync. Requests for a few rows go first, and the larger ones then take turns.
 //
 // An interrupted sync stays staged. A later session continues it if its server has seen all that
 // the earlier one had, and still holds the tombstones of all later deletes. It then brings only the
@@ -91,6 +91,12 @@ class SyncStage {
     VersionVector vector;
   };
 
+  // Buckets in the order in which requests began to wait for them. Each enters once per sync.
+  struct BucketQueue {
+    std::deque<Bucket> buckets;
+    std::bitset<kBuckets> entered;
+  };
+
   void add_bucket(SyncSlice piece);
   void store_piece(const SyncSlice& piece);
   void index_keys(const SyncSlice& piece);
@@ -119,8 +125,7 @@ class SyncStage {
   VersionVector promised_;
   std::array<std::uint32_t, kBuckets> pieces_{};
   absl::btree_set<std::pair<std::string, Bucket>> keys_;  // empty if full_
-  std::deque<Bucket> awaited_;
-  std::bitset<kBuckets> is_awaited_;
+  BucketQueue small_reads_, large_reads_;
   bool has_waiter_ = false;              // a request that needs many buckets
   std::shared_ptr<KeyListing> listing_;  // the local keys, if full_
   std::uint64_t last_step_ = 0;          // the journal's number

@@ -12,6 +12,7 @@
 #include "cp/engine/engine.h"
 #include "node/machine/backup_format.h"
 #include "node/machine/group_table.h"
+#include "node/machine/mutants.h"
 #include "node/machine/requests.h"
 
 namespace capstan::node {
@@ -150,6 +151,17 @@ class BackupService::Stream final : public BackupStream {
     return warnings;
   }
 
+  // A backup needs all rows of a sync (ap/replica/sync_stage.h), however long their merge takes.
+  bool merge_has_advanced() {
+    std::uint64_t state = 0;
+    for (const ReplicationGroup& group : service_.groups_.all()) {
+      if (group.retired || group.mode() != Mode::kAp) continue;
+      const ap::Engine::Fingerprint replica = group.ap()->fingerprint();
+      if (replica.merges_sync) state += replica.ahead_hash;
+    }
+    return std::exchange(merge_state_, state) != state && !mutants::backup_ignores_merge;
+  }
+
   void try_to_begin(bool knows_keyspaces, Micros waited) {
     const std::set<std::string> warnings = catch_up();
     if (!warnings.empty() && waited < kBackupPeerWait) return;
@@ -165,7 +177,8 @@ class BackupService::Stream final : public BackupStream {
     if (!refused) refused = add_stores(snapshot);
     if (refused) {
       next_attempt_ = waited + kBackupRetryInterval;
-      if (refused->reason != Reason::kRecovering || waited >= kBackupStoreWait) cancel(*refused);
+      if (merge_has_advanced()) give_up_at_ = waited + kBackupStoreWait;
+      if (refused->reason != Reason::kRecovering || waited >= give_up_at_) cancel(*refused);
       return;
     }
     BackupManifest& manifest = snapshot.manifest;
@@ -252,7 +265,8 @@ class BackupService::Stream final : public BackupStream {
   BackupFormat format_;
   bool queued_ = false, prepared_ = false;
   std::optional<Micros> waiting_since_;
-  Micros next_attempt_ = 0;
+  Micros next_attempt_ = 0, give_up_at_ = kBackupStoreWait;
+  std::uint64_t merge_state_ = 0;
   InternalRequests barrier_;
   std::map<std::pair<GroupId, std::string>, VersionVector> targets_;  // by group and peer
   std::unique_ptr<BackupWriter> encoder_;

@@ -97,6 +97,11 @@ TEST_CASE("cluster mutants: a sync continues only while the server has its tombs
   check_scenario_catches(ap::mutants::stage_outlives_tombstone, staged_keys_were_deleted);
 }
 
+TEST_CASE("cluster mutants: SCAN and backups wait for their part of a sync") {
+  check_scenario_catches(ap::mutants::page_ends_early, scan_page_during_merge);
+  check_scenario_catches(node::mutants::backup_ignores_merge, backup_during_merge);
+}
+
 TEST_CASE("cluster mutants: expiry waits until a sync is merged") {
   check_scenario_catches(ap::mutants::expiry_during_sync, expired_keys_arrive_in_sync);
 }

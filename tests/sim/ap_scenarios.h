@@ -5,9 +5,12 @@
 
 #include <algorithm>
 #include <array>
+#include <cstddef>
+#include <memory>
 #include <string>
 #include <utility>
 #include <variant>
+#include <vector>
 
 #include "ap/engine/engine.h"
 #include "tests/sim/quiet_cluster.h"
@@ -88,6 +91,61 @@ inline std::string long_sync_during_stop() {
     return "the member does not stop";
   }
   return has_scenario_key(world, 1) || has_scenario_key(world, 2) ? "" : "no peer has the writes";
+}
+
+// Node 1 has begun to merge a sync, which takes its slow disk more than 10 s. The sync deletes the
+// first keys, and adds strings and sets.
+struct SlowMerge : QuietCluster {
+  static constexpr int kFirst = 1000, kDeleted = 12, kKeys = 400;
+
+  SlowMerge() : QuietCluster(Mode::kAp, 2, slow_disks()) {
+    cluster.node(0).speed_up_disk();
+    for (int i = 0; i < kDeleted; ++i) write({"incr", key(i)});
+    cluster.wait(kSecond);
+    cluster.net->drop = [](int, int, const node::PeerMessage& message) {
+      return carries_ap_writes(message);
+    };
+    for (int i = 0; i < kDeleted; ++i) write({"del", key(i)});
+    for (int i = kDeleted; i < kKeys; ++i) write({i % 2 == 0 ? "incrby" : "sadd", key(i), "1"});
+    cluster.wait(kSecond);
+    cluster.net->drop = nullptr;
+    REQUIRE(cluster.within(kPatience, [&] { return replica().fingerprint().ahead_hash != 0; }));
+  }
+  static Options slow_disks() {
+    Options options = one_cell_per_slice();
+    options.sync_min = options.sync_max = 100 * kMillisecond;
+    return options;
+  }
+  static std::string key(int number) { return scenario_key(kFirst + number); }
+  void write(const std::vector<std::string>& args) { REQUIRE(insist(0, redis_command(args))); }
+  const ap::Engine& replica() { return *cluster.node(1).machine()->ap_engine(); }
+};
+
+inline std::string scan_page_during_merge() {
+  SlowMerge world;
+  const auto reply = world.insist(1, redis_command({"list", "k", "", "10"}));
+  REQUIRE(reply);
+  const auto& result = std::get<DataResult>(std::get<TxnResult>(reply->body).responses[0].result);
+  const auto& keys_and_types = std::get<std::vector<DataResult>>(result.value);
+  if (keys_and_types.size() != 20) return "the page is short";
+  int next = SlowMerge::kDeleted;
+  for (std::size_t i = 0; i < keys_and_types.size(); i += 2) {
+    const std::string key = SlowMerge::key(next++);
+    if (std::get<std::string>(keys_and_types[i].value) != key) return "the page lacks " + key;
+  }
+  return world.replica().keys() < SlowMerge::kKeys / 2 ? "" : "the page waits for later keys";
+}
+
+inline std::string backup_during_merge() {
+  SlowMerge world;
+  bool ready = false;
+  std::unique_ptr<BackupStream> stream;
+  world.cluster.node(1).post(
+      [&](node::Machine& machine) { stream = machine.backup(kRootUser, [&] { ready = true; }); });
+  REQUIRE(world.cluster.within(4 * QuietCluster::kPatience, [&] { return ready; }));
+  const auto piece = stream->next();
+  REQUIRE(piece);
+  return *piece ? "" : piece->error().detail;
 }
 
 // An empty replica stages half a sync from an old copy. It then syncs from a member that has

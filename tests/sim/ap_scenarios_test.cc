@@ -13,6 +13,10 @@ TEST_CASE("ap: a stopping member waits for a long sync") { CHECK(long_sync_durin
 
 TEST_CASE("ap: the loss of the only copy raises the alarm") { CHECK(only_copy_is_lost() == ""); }
 
+TEST_CASE("ap: a SCAN page waits only for its own keys") { CHECK(scan_page_during_merge() == ""); }
+
+TEST_CASE("ap: a backup outlasts a long merge") { CHECK(backup_during_merge() == ""); }
+
 TEST_CASE("ap: an interrupted sync does not restore deleted keys") {
   CHECK(staged_keys_were_deleted() == "");
 }

@@ -158,6 +158,18 @@ TEST_CASE_FIXTURE(LargeHeal, "heal: a request waits only for the buckets of its 
   CHECK(std::get<RangeResult>(all.body).count == kFillerKeys);
 }
 
+TEST_CASE_FIXTURE(LargeHeal, "heal: a range or collection waits only for its own buckets") {
+  heal_node_1();
+  run_until([&] { return is_merging(1); });
+  world.hold_disk(1, true);
+  SUBCASE("collection") { CHECK(redis(world, 1, "llen jobs") == "50"); }
+  SUBCASE("range") {
+    const Reply some = world.get(1, RangeRequest{.range = {"account1", "account6"}});
+    CHECK(std::get<RangeResult>(some.body).count == 55);
+  }
+  CHECK(world.engine(1).keys() < kFillerKeys / 2);
+}
+
 TEST_CASE_FIXTURE(LargeHeal, "heal: a write that follows a half-merged sync does not overtake it") {
   heal_node_1();
   run_until([&] { return is_merging(1); });
