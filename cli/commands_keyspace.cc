@@ -14,7 +14,6 @@
 #include "cli/commands_cluster.h"
 #include "cli/commands_orphans.h"
 #include "cli/tables.h"
-#include "datatypes/expiry.h"
 #include "node/config/serve_config.h"
 
 namespace capstan::node {

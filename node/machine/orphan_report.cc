@@ -10,6 +10,7 @@
 #include "ap/replica/moment.h"
 #include "ap/wire/packed.h"
 #include "core/util/limits.h"
+#include "datatypes/data_removals.h"
 #include "datatypes/element.h"
 #include "datatypes/expiry.h"
 #include "node/machine/mutants.h"
@@ -70,6 +71,11 @@ class OrphanReport::Batch {
            !mutants::orphan_delete_dropped;
   }
 
+  bool had_removal_marker(const std::string& name) const {
+    const std::optional<data::Markers> markers = data::markers_of(name);
+    return markers && log_.outline(rule_, markers->removal);
+  }
+
   bool loses_to_removal(const std::string& name, const ap::Cell& cell) const {
     if (!cell.live() || mutants::orphan_beats_removal) return false;
     const auto outline = [this](ByteView marker) { return log_.outline(rule_, marker); };
@@ -86,6 +92,10 @@ class OrphanReport::Batch {
     const bool deleted_since =
         !is_there && beyond.was_there.value_or(log_.may_have_had(rule_, name));
     const bool may_exist = is_there || (outline && is_live_orphan(ap::decode_cell(*outline)));
+    // The other members had this row too, but the switch may have omitted it as defeated.
+    if (beyond.orphans.empty() && !is_there && cell.live() && had_removal_marker(name)) {
+      beyond.orphans.push_back({.member = {}, .value = ap::text_of(cell)});
+    }
     for (Orphan& orphan : beyond.orphans) {
       if (!orphan.value && !orphan.is_increment() && !may_exist) continue;  // a delete of nothing
       orphan.member = step_.copy.member;

@@ -274,13 +274,19 @@ inline std::string removals_cross_switch(bool excludes) {
     REQUIRE(reply);
     return std::get<DataResult>(std::get<TxnResult>(reply->body).responses.at(0).result);
   };
-  run(remover, {"rw.rem", "k/s", "again"});
-  world.cluster.wait(20 * kMillisecond);
-  world.cluster.net->drop = [&](int, int, const node::PeerMessage& message) {
-    return QuietCluster::carries_ap_writes(message) &&
+  // The third member receives no write before the switch, so all markers remain.
+  const int third = (other + 1) % 3;
+  bool connected = false;
+  world.cluster.net->drop = [&](int, int to, const node::PeerMessage& message) {
+    return QuietCluster::carries_ap_writes(message) && (!connected || to == third) &&
            (excludes || !world.cluster.node(leader).machine()->rules().of("k/").fenced);
   };
-  run(adder, {"rw.add", "k/s", "again", "kept", "removed"});
+  run(adder, {"rw.add", "k/s", "twice"});
+  run(remover, {"rw.rem", "k/s", "again", "twice"});
+  connected = true;
+  world.cluster.wait(3 * kSecond);
+  connected = false;
+  run(adder, {"rw.add", "k/s", "again", "kept", "removed", "twice"});
   run(adder, {"rw.add", "k/t", "cleared"});
   run(remover, {"rw.rem", "k/s", "removed"});
   run(remover, {"rw.clear", "k/t"});
@@ -288,7 +294,7 @@ inline std::string removals_cross_switch(bool excludes) {
 
   KeyspaceRequest to_cp = QuietCluster::change(kSwitch, "k/", Mode::kCp);
   if (excludes) {
-    to_cp.rule.without = {world.cluster.node(other).id(), world.cluster.node((other + 1) % 3).id()};
+    to_cp.rule.without = {world.cluster.node(other).id(), world.cluster.node(third).id()};
   }
   REQUIRE(world.insist(leader, to_cp));
   if (!world.reaches_mode(leader, "k/", Mode::kCp)) return "the switch is blocked";
@@ -301,10 +307,10 @@ inline std::string removals_cross_switch(bool excludes) {
       all += ' ' + std::get<std::string>(member.value);
     }
   }
-  if (all != " again kept later") return "the sets hold" + all;
+  if (all != (excludes ? " again kept later" : " again kept twice later")) return "the sets hold" + all;
   const KeyspacesResult left =
       world.log(leader)->keyspaces().answer(QuietCluster::change(kOrphans, "k/", Mode::kCp));
-  if (excludes && left.orphans.size() != 2) return "a defeated orphan is not listed";
+  if (excludes && left.orphans.size() != 3) return "an unmerged addition is not listed";
   return world.log(leader)->mvcc().moments().any() ? "a marker has reached CP mode" : "";
 }
 
