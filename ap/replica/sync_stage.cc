@@ -298,8 +298,8 @@ bool SyncStage::can_publish(bool paused) const {
   constexpr std::size_t kReserveBytes = std::size_t{16} << 20;
   if (!is_publishing()) return false;
   const std::size_t reserve = !small_reads_.buckets.empty() ? kReserveBytes
-                              : has_waiter_     ? kReserveBytes / 2
-                                                : 0;
+                              : has_waiter_                 ? kReserveBytes / 2
+                                                            : 0;
   if (table_.bytes() > options_.table_bytes_max + reserve) return false;
   return reserve > 0 || (!paused && journal_.is_persisted(last_step_));
 }

@@ -307,7 +307,8 @@ inline std::string removals_cross_switch(bool excludes) {
       all += ' ' + std::get<std::string>(member.value);
     }
   }
-  if (all != (excludes ? " again kept later" : " again kept twice later")) return "the sets hold" + all;
+  if (all != (excludes ? " again kept later" : " again kept twice later"))
+    return "the sets hold" + all;
   const KeyspacesResult left =
       world.log(leader)->keyspaces().answer(QuietCluster::change(kOrphans, "k/", Mode::kCp));
   if (excludes && left.orphans.size() != 3) return "an unmerged addition is not listed";
