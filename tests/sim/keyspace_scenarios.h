@@ -281,11 +281,13 @@ inline std::string removals_cross_switch(bool excludes) {
     return QuietCluster::carries_ap_writes(message) && (!connected || to == third) &&
            (excludes || !world.cluster.node(leader).machine()->rules().of("k/").fenced);
   };
-  run(adder, {"rw.add", "k/s", "twice"});
-  run(remover, {"rw.rem", "k/s", "again", "twice"});
-  connected = true;
-  world.cluster.wait(3 * kSecond);
-  connected = false;
+  if (excludes) {  // The writer sees these removals before it adds the elements again.
+    run(adder, {"rw.add", "k/s", "twice"});
+    run(remover, {"rw.rem", "k/s", "again", "twice"});
+    connected = true;
+    world.cluster.wait(3 * kSecond);
+    connected = false;
+  }
   run(adder, {"rw.add", "k/s", "again", "kept", "removed", "twice"});
   run(adder, {"rw.add", "k/t", "cleared"});
   run(remover, {"rw.rem", "k/s", "removed"});

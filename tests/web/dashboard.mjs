@@ -437,7 +437,8 @@ for (const mode of ['cp', 'ap']) {
         execFileSync(program, [...command.split(' '), `--endpoints=${address}`]);
       const page = await open(`http://${address}/`, {}, 1);
       await logIn(page, 'root', 'sesame');
-      for (const prefix of ['a/', ...more]) await page.locator(nodeRow(`AP ${prefix} n1`)).waitFor();
+      for (const prefix of ['a/', ...more])
+        await page.locator(nodeRow(`AP ${prefix} n1`)).waitFor();
       await page.locator(nodeRow(mode === 'ap' ? 'CP c/ n1' : 'CP n1')).waitFor();
       await sees(page, '.group', /is leader in term/);
       const keys = await listedKeys(page, 'Keys 1 to 3');

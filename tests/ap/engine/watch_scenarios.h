@@ -23,7 +23,7 @@ inline std::string watch_catches_up_during_long_command() {
   for (std::size_t i = 0; i < WatchBounds().scan_changes; ++i) world.put(0, "k", "");
   world.put(0, "last", "v");
   world.slow_jobs(0, true);
-  world.submit(0, redis_txn("copy s a; copy s b"));
+  world.submit(0, redis_txn("copy s a replace; copy s b replace"));
   REQUIRE(world.engine(0).busy());
 
   bool woken = true;
