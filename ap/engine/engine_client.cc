@@ -9,6 +9,7 @@
 #include "ap/engine/engine_state.h"
 #include "ap/engine/exported_rows.h"
 #include "ap/engine/left_out.h"
+#include "ap/engine/scan_page.h"
 #include "ap/wire/packed.h"
 #include "core/api/reply_gate.h"
 #include "core/storage/table_snapshot.h"
@@ -284,7 +285,8 @@ bool Engine::State::reads_staged_rows(const RequestBody& body) {
   const auto check = [&](const KeyBounds& bounds) { current &= replica.is_current(bounds); };
   const auto check_key = [&](ByteView key) { check(KeyBounds(KeyRange{std::string(key), {}})); };
   check_key(SyncStage::kUsersKey);
-  each_named_range(body, check);
+  const std::optional<KeyBounds> page = scan_page_bounds(replica, table, body);
+  page ? check(*page) : each_named_range(body, check);
   if (uses_lease(body)) check_key(SyncStage::kLeasesKey);
   const auto* txn = std::get_if<TxnRequest>(&body);
   if (uses_keys_of_lease(body) || (txn != nullptr && has_script(*txn))) {
@@ -651,7 +653,8 @@ void Engine::each_row(const std::string& from, const std::string& to,
                       const std::function<bool(const Row&)>& visit) const {
   state_->jobs.finish();
   state_->table.scan(Space::kCell, from, to, [&](ByteView name, ByteView bytes) {
-    const std::optional<Row> row = export_row(state_->table, state_->replica, name, bytes);
+    const std::optional<Row> row =
+        export_row(state_->table, state_->replica, name, bytes, state_->config.cluster_version());
     return !row || visit(*row);
   });
 }
@@ -659,8 +662,9 @@ void Engine::each_row(const std::string& from, const std::string& to,
 bool Engine::find_row(const std::string& name, const std::function<void(const Row&)>& visit) const {
   state_->jobs.finish();
   const auto bytes = state_->table.get(Space::kCell, name);
+  if (!bytes) return false;
   const std::optional<Row> row =
-      bytes ? export_row(state_->table, state_->replica, name, *bytes) : std::nullopt;
+      export_row(state_->table, state_->replica, name, *bytes, state_->config.cluster_version());
   if (row) visit(*row);
   return row.has_value();
 }
@@ -690,7 +694,7 @@ void Engine::note_changes(bool on) { state_->replica.note_changes(on); }
 
 std::set<std::string> Engine::take_changed() {
   state_->jobs.finish();
-  return with_siblings(state_->table, state_->replica.take_changed());
+  return with_dependents(state_->table, state_->replica.take_changed());
 }
 
 void Engine::follow_rules(const std::vector<std::string>& fenced,

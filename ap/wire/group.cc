@@ -1,22 +1,25 @@
 // The layout of the AP membership (notation: core/util/coding.h). Members are sorted by ID.
 //
-//   members  = u8 format 1 or 2, u8 Raft bootstrap stage (0 requested, 2 founder agreed,
-//              3 or formerly 1 running), v round, u64 founder (or 0),
-//              [from stage 2: u64 founder's node ID], list(u64 ID, u8 state (0 joining, 1 member,
-//              2 leaving, 3 removed), v version, b name, b address, list(b client URL), [format 2,
-//              used only if one of these is set: v reinstatements, u8 flags (1 irrevocably leaving,
-//              2 removed by force)])
+//   members  = u8 format (the lowest that suffices), u8 Raft bootstrap stage (0 requested,
+//              2 founder agreed, 3 or formerly 1 running), v round, u64 founder (or 0),
+//              [from stage 2: u64 founder's node ID], [format 3: list(u64 first voter)],
+//              list(u64 ID, u8 state (0 joining, 1 member, 2 leaving, 3 removed), v version,
+//              b name, b address, list(b client URL), [from format 2: v reinstatements,
+//              u8 flags (1 irrevocably leaving, 2 removed by force)])
 #include "ap/wire/group.h"
 
 #include <algorithm>
 #include <tuple>
 #include <utility>
 
+#include "core/util/limits.h"
+
 namespace capstan::ap {
 namespace {
 
 constexpr std::uint8_t kGroupFormat = 1;
 constexpr std::uint8_t kGroupFormatWithDeparture = 2;
+constexpr std::uint8_t kGroupFormatWithVoters = 3;
 constexpr std::size_t kTextMax = 1024;
 constexpr std::size_t kUrlsMax = 16;
 
@@ -31,6 +34,7 @@ auto state_rank(const GroupMember& of) {
 }
 
 std::uint8_t format_of(const Group& group) {
+  if (!group.log_founder().voters.empty()) return kGroupFormatWithVoters;
   const bool extended = std::ranges::any_of(group.all(), [](const GroupMember& each) {
     return each.reinstatements > 0 || each.irrevocable || each.forced;
   });
@@ -95,6 +99,10 @@ std::string encode_group(const Group& group) {
   put_varint(out, log.round);
   put_u64(out, log.member.value);
   if (log.disk) put_u64(out, log.disk.value);
+  if (format == kGroupFormatWithVoters) {
+    put_varint(out, log.voters.size());
+    for (const MemberId voter : log.voters) put_u64(out, voter.value);
+  }
   put_varint(out, group.all().size());
   for (const GroupMember& each : group.all()) {
     put_u64(out, each.member.id.value);
@@ -120,6 +128,13 @@ Group read_group(Reader& in) {
   const std::uint8_t stage = read_flags(in, 3) & 3;
   LogFounder log{kStages[stage], in.varint(), {in.u64()}};
   if (stage >= 2 && !(log.disk = {in.u64()})) in.reject();
+  const std::uint64_t voters = format == kGroupFormatWithVoters ? in.varint() : 0;
+  if (voters > (log.disk ? kMembersMax : 0)) in.reject();
+  for (std::uint64_t i = 0; i < voters && in.ok(); ++i) {
+    const MemberId voter{in.u64()};
+    if (i > 0 && voter <= log.voters.back()) in.reject();
+    log.voters.push_back(voter);
+  }
   group.merge(log);
   const std::uint64_t count = in.varint();
   if (count > Group::kEverMax || !in.plausible(count, 13)) in.reject();
@@ -136,7 +151,7 @@ Group read_group(Reader& in) {
     for (std::uint64_t u = 0; u < urls && in.ok(); ++u) {
       each.member.client_urls.push_back(read_text(in));
     }
-    if (format == kGroupFormatWithDeparture) {
+    if (format != kGroupFormat) {
       each.reinstatements = in.varint();
       const std::uint8_t flags = read_flags(in, 3);
       each.irrevocable = (flags & 1) != 0;
@@ -144,6 +159,9 @@ Group read_group(Reader& in) {
     }
     if (i > 0 && !(group.all().back().member.id < each.member.id)) in.reject();
     if (in.ok()) group.merge(std::move(each));
+  }
+  for (const MemberId voter : log.voters) {
+    if (group.find(voter) == nullptr) in.reject();
   }
   if (format != format_of(group)) in.reject();
   return group;

@@ -14,6 +14,7 @@ namespace capstan::node::mutants {
 CAPSTAN_NODE_MUTANT(handover_unfinished);        // a member leaves before its keyspaces are copied
 CAPSTAN_NODE_MUTANT(backup_omits_keyspace);      // a backup lacks the stores of AP keyspaces
 CAPSTAN_NODE_MUTANT(backup_omits_warnings);      // a backup of a lagging member has no warning
+CAPSTAN_NODE_MUTANT(backup_ignores_merge);       // a backup times out while a sync is being merged
 CAPSTAN_NODE_MUTANT(leaving_leader_stays);       // a leader keeps its office during its handover
 CAPSTAN_NODE_MUTANT(log_founder_removed);        // the only voter of a new keyspace log is removed
 CAPSTAN_NODE_MUTANT(unfilled_part_reported);     // a replica that is being rebuilt confirms a fence
@@ -28,11 +29,17 @@ CAPSTAN_NODE_MUTANT(version_store_not_retried);  // a failed write of the cluste
 CAPSTAN_NODE_MUTANT(cold_rows_not_awaited);   // a request reads them on the event loop
 CAPSTAN_NODE_MUTANT(cold_request_overtaken);  // a later write of its connection runs first
 
+// The bootstrap of the keyspace log
+CAPSTAN_NODE_MUTANT(removed_voter_awaited);   // it waits for a voter that was removed
+CAPSTAN_NODE_MUTANT(log_bootstrapped_twice);  // the first voters repeat it on empty disks
+CAPSTAN_NODE_MUTANT(first_voters_unlogged);   // no entry names the first voters
+
 // Orphans and misrouted writes
 CAPSTAN_NODE_MUTANT(orphan_ttl_dropped);      // an excluded member does not report its TTLs
 CAPSTAN_NODE_MUTANT(orphan_delete_dropped);   // nor its delete of another member's orphan
 CAPSTAN_NODE_MUTANT(orphan_persist_dropped);  // nor its removal of that orphan's TTL
 CAPSTAN_NODE_MUTANT(orphan_ttl_unlisted);     // a TTL that cannot be merged is discarded
+CAPSTAN_NODE_MUTANT(orphan_beats_removal);    // an orphaned RW.ADD undoes a concurrent RW.REM
 CAPSTAN_NODE_MUTANT(orphan_also_misrouted);   // an orphan also enters the conflict log
 CAPSTAN_NODE_MUTANT(misrouted_hidden);        // misrouted writes stay in their store
 CAPSTAN_NODE_MUTANT(misrouted_while_moving);  // rows are evicted before their keyspace has them

@@ -38,6 +38,17 @@ TEST_CASE("cluster mutants: a new disk waits for its vote in a new Raft group") 
                          voters_are_replaced_during_log_creation);
 }
 
+TEST_CASE("cluster mutants: an AP cluster bootstraps exactly one Raft group") {
+  check_scenario_catches(ap::mutants::log_founded_alone,
+                         [] { return disk_is_lost_during_log_creation(0, 0, true); });
+  check_scenario_catches(node::mutants::removed_voter_awaited,
+                         [] { return disk_is_lost_during_log_creation(0, 0, false); });
+  check_scenario_catches(node::mutants::first_voters_unlogged,
+                         [] { return disk_is_lost_during_log_creation(0, kSecond, true); });
+  check_scenario_catches(node::mutants::log_bootstrapped_twice, first_voters_lose_log);
+  check_scenario_catches(node::mutants::log_founder_removed, sole_log_voter_is_removed);
+}
+
 TEST_CASE("cluster mutants: a replica with salvaged writes confirms no fence") {
   check_scenario_catches(node::mutants::unfilled_part_reported, keys_leave_during_salvage);
 }
@@ -65,6 +76,13 @@ TEST_CASE("cluster mutants: a change to another member's orphan is reported") {
                          [] { return excluded_member_changes_orphan(true); });
 }
 
+TEST_CASE("cluster mutants: a removal wins across a switch") {
+  check_scenario_catches(ap::mutants::late_removal_ignored,
+                         [] { return removals_cross_switch(false); });
+  check_scenario_catches(node::mutants::orphan_beats_removal,
+                         [] { return removals_cross_switch(true); });
+}
+
 TEST_CASE("cluster mutants: no read returns an expired orphan") {
   cp::Mutants::set(static_cast<int>(cp::Mutant::kExpiredOrphanRead));
   CHECK(expired_orphan_is_merged(false) != "");
@@ -78,6 +96,11 @@ TEST_CASE("cluster mutants: a detected rollback ends AP writes at once") {
 
 TEST_CASE("cluster mutants: a sync continues only while the server has its tombstones") {
   check_scenario_catches(ap::mutants::stage_outlives_tombstone, staged_keys_were_deleted);
+}
+
+TEST_CASE("cluster mutants: SCAN and backups wait for their part of a sync") {
+  check_scenario_catches(ap::mutants::page_ends_early, scan_page_during_merge);
+  check_scenario_catches(node::mutants::backup_ignores_merge, backup_during_merge);
 }
 
 TEST_CASE("cluster mutants: expiry waits until a sync is merged") {

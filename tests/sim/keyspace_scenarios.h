@@ -9,6 +9,7 @@
 #include <set>
 #include <string>
 #include <variant>
+#include <vector>
 
 #include "ap/engine/clock_guard.h"
 #include "core/api/reply_gate.h"
@@ -51,8 +52,8 @@ inline std::string voters_are_replaced_during_log_creation() {
   };
   world.cluster.node(0).submit(create, [](const Reply&) {});
   world.cluster.wait(3 * kSecond);
-  REQUIRE(world.leader() == 0);
-  REQUIRE(world.log(0)->raft().config().voters.size() == 4);
+  REQUIRE(world.leader() >= 0);
+  REQUIRE(world.log(4)->raft().standing() == cp::Standing::kFresh);
   unreachable.insert(1);
   world.cluster.world.after(3 * kSecond, [&] { unreachable.erase(1); });
   for (const int node : {1, 2}) {
@@ -61,6 +62,71 @@ inline std::string voters_are_replaced_during_log_creation() {
   }
   unreachable.clear();
   return world.insist(0, create) ? "" : "the keyspace cannot be created";
+}
+
+// Node 0 of an AP cluster begins to create the first keyspace. `victim` loses its disk `delay`
+// after another member has opened the Raft log. It returns empty, or else it is removed, and then
+// it has never sent a Raft message.
+inline std::string disk_is_lost_during_log_creation(int victim, Micros delay, bool returns) {
+  using enum KeyspaceRequest::Action;
+  QuietCluster world(Mode::kAp);
+  const int survivor = (victim + 1) % 3;
+  world.cluster.net->drop = [&](int from, int, const node::PeerMessage& message) {
+    return !returns && from == victim && std::holds_alternative<cp::Message>(message);
+  };
+  world.cluster.node(0).submit(QuietCluster::change(kCreate, "a/", Mode::kCp), [](const Reply&) {});
+  REQUIRE(world.cluster.within(5 * kSecond, [&] { return world.log(1) != nullptr; }, 100));
+  world.cluster.wait(delay);
+  if (returns) {
+    world.replace_disk(victim);
+  } else {
+    world.cluster.node(victim).crash(false);
+    world.cluster.wait(3 * kSecond);
+    const MemberChangeRequest removal{.action = MemberChangeRequest::Action::kRemove,
+                                      .member = world.cluster.node(victim).id()};
+    if (!world.insist(survivor, removal)) return "the member cannot be removed";
+  }
+  const bool created = world.insist(survivor, QuietCluster::change(kCreate, "k/", Mode::kCp)) &&
+                       world.reaches_mode(survivor, "k/", Mode::kCp);
+  if (!created) return "no keyspace can be created";
+  REQUIRE(world.insist(survivor, PutRequest{.key = "k/a", .value = "v"}));
+  return world.has_key(returns ? victim : survivor, "k/a") ? "" : "the member does not recover";
+}
+
+// Every first voter loses its disk after the first keyspace. Only gossip tells them of the log.
+inline std::string first_voters_lose_log() {
+  QuietCluster world(Mode::kAp);
+  REQUIRE(world.insist(0, QuietCluster::change(KeyspaceRequest::Action::kCreate, "k/", Mode::kCp)));
+  REQUIRE(world.reaches_mode(0, "k/", Mode::kCp));
+  world.cluster.net->drop = [](int, int, const node::PeerMessage& message) {
+    return std::holds_alternative<cp::Message>(message);
+  };
+  for (int node = 0; node < 3; ++node) {
+    world.cluster.wait(2 * kSecond);
+    world.replace_disk(node);
+  }
+  world.cluster.net->drop = nullptr;
+  world.cluster.wait(5 * kSecond);
+  return world.leader() < 0 ? "" : "a second log has begun";
+}
+
+// During a rolling upgrade, one member bootstraps the Raft log alone and then crashes.
+inline std::string sole_log_voter_is_removed() {
+  Options options;
+  options.upgrade = true;
+  QuietCluster world(Mode::kAp, 5, options);
+  world.cluster.net->drop = [](int, int, const node::PeerMessage& message) {
+    return std::holds_alternative<cp::Message>(message);
+  };
+  world.cluster.node(0).submit(
+      QuietCluster::change(KeyspaceRequest::Action::kCreate, "k/", Mode::kCp), [](const Reply&) {});
+  REQUIRE(world.cluster.within(5 * kSecond, [&] { return world.log(1) != nullptr; }));
+  world.cluster.node(0).crash(false);
+  world.cluster.wait(3 * kSecond);
+  const MemberChangeRequest removal{.action = MemberChangeRequest::Action::kRemove,
+                                    .member = world.cluster.node(0).id()};
+  const std::optional<Reply> reply = world.cluster.ask(1, removal, 5 * kSecond);
+  return reply && reply->outcome == Outcome::kFailed ? "" : "the only voter is removed";
 }
 
 // Keys move from the default AP group into a CP keyspace. A replica has salvaged one of them, and
@@ -190,6 +256,65 @@ inline std::string excluded_member_changes_orphan(bool persists) {
       world.log(leader)->keyspaces().answer(QuietCluster::change(kOrphans, "k/", Mode::kCp));
   const bool is_listed = left.orphans.size() == 1 && !left.orphans[0].value;
   return is_listed || !world.has_key(leader, "k/a") ? "" : "the delete is lost";
+}
+
+// Additions to remove-wins sets are concurrent with a removal and a clear. A switch excludes their
+// writer, or else begins before the leader has received the removals.
+inline std::string removals_cross_switch(bool excludes) {
+  using enum KeyspaceRequest::Action;
+  QuietCluster world(Mode::kCp);
+  REQUIRE(world.insist(0, QuietCluster::change(kCreate, "k/", Mode::kAp)));
+  REQUIRE(world.reaches_mode(0, "k/", Mode::kAp));
+  world.cluster.wait(2 * kSecond);
+  const int leader = world.leader(), other = (leader + 1) % 3;
+  REQUIRE(leader >= 0);
+  const int adder = excludes ? other : leader, remover = excludes ? leader : other;
+  const auto run = [&](int node, const std::vector<std::string>& command) {
+    const std::optional<Reply> reply = world.insist(node, redis_command(command));
+    REQUIRE(reply);
+    return std::get<DataResult>(std::get<TxnResult>(reply->body).responses.at(0).result);
+  };
+  // The third member receives no write before the switch, so all markers remain.
+  const int third = (other + 1) % 3;
+  bool connected = false;
+  world.cluster.net->drop = [&](int, int to, const node::PeerMessage& message) {
+    return QuietCluster::carries_ap_writes(message) && (!connected || to == third) &&
+           (excludes || !world.cluster.node(leader).machine()->rules().of("k/").fenced);
+  };
+  if (excludes) {  // The writer sees these removals before it adds the elements again.
+    run(adder, {"rw.add", "k/s", "twice"});
+    run(remover, {"rw.rem", "k/s", "again", "twice"});
+    connected = true;
+    world.cluster.wait(3 * kSecond);
+    connected = false;
+  }
+  run(adder, {"rw.add", "k/s", "again", "kept", "removed", "twice"});
+  run(adder, {"rw.add", "k/t", "cleared"});
+  run(remover, {"rw.rem", "k/s", "removed"});
+  run(remover, {"rw.clear", "k/t"});
+  run(remover, {"rw.add", "k/t", "later"});
+
+  KeyspaceRequest to_cp = QuietCluster::change(kSwitch, "k/", Mode::kCp);
+  if (excludes) {
+    to_cp.rule.without = {world.cluster.node(other).id(), world.cluster.node(third).id()};
+  }
+  REQUIRE(world.insist(leader, to_cp));
+  if (!world.reaches_mode(leader, "k/", Mode::kCp)) return "the switch is blocked";
+  world.cluster.wait(2 * kSecond);
+  if (excludes) REQUIRE(world.insist(leader, QuietCluster::change(kMergeOrphans, "k/", Mode::kCp)));
+  std::string all;
+  for (const char* key : {"k/s", "k/t"}) {
+    const DataResult members = run(leader, {"rw.members", key});
+    for (const DataResult& member : std::get<std::vector<DataResult>>(members.value)) {
+      all += ' ' + std::get<std::string>(member.value);
+    }
+  }
+  if (all != (excludes ? " again kept later" : " again kept twice later"))
+    return "the sets hold" + all;
+  const KeyspacesResult left =
+      world.log(leader)->keyspaces().answer(QuietCluster::change(kOrphans, "k/", Mode::kCp));
+  if (excludes && left.orphans.size() != 3) return "an unmerged addition is not listed";
+  return world.log(leader)->mvcc().moments().any() ? "a marker has reached CP mode" : "";
 }
 
 // An orphan expires between its report and its merge. Every member is read during the merge.
