@@ -107,7 +107,8 @@ void KeyspaceLog::excuse_removed_voters() {
   const ap::Members& members = own_.members();
   const auto may_hold_log = [&](MemberId peer) {
     const std::optional<cp::Standing> standing = engine_->raft().standing_of(peer);
-    return members.counts(peer) && standing.value_or(cp::Standing::kNormal) == cp::Standing::kNormal;
+    return members.counts(peer) &&
+           standing.value_or(cp::Standing::kNormal) == cp::Standing::kNormal;
   };
   if (mutants::removed_voter_awaited || members.standing() == ap::Standing::kRemoved ||
       std::ranges::any_of(members.peers(), may_hold_log)) {
