@@ -178,14 +178,17 @@ def a_stall_delays_every_request_that_was_due(stalled):
 def rounds_alternate_and_cp_pays_the_round_trip():
     with Sandbox() as box:
         out = box.run("--compare", "--quick", "--duration=200ms", "--warmup=0s", "--inflight=1",
-                      "--rate=50", "--rtt=40ms", "--repeat=2", "--out=a/b")
+                      "--rate=50", "--rtt=40ms", "--repeat=2", "--durability=none", "--out=a/b")
         order = [line.split("]")[1].split()[0] for line in out.splitlines() if "peak:" in line]
         assert_equal(order, ["CP", "AP", "CP", "AP"])
         page, data, chart = sorted((box.path / "a/b").iterdir())
         assert "Peak throughput" in page.read_text() and "p99 range" in out
-        assert "The number of open requests limited the peak of CP" in out, out
         assert ElementTree.parse(chart).getroot().tag.endswith("svg")
-        cp = json.loads(data.read_text())["systems"][0]["common"]
+        system = json.loads(data.read_text())["systems"][0]
+        cp = system["common"]
+        # The peak queues nothing, unless other processes delay it.
+        queued = system["peak"]["p50_ms"]["median"] >= 1.25 * cp["p50_ms"]["median"]
+        assert ("The number of open requests limited the peak of CP" in out) != queued, out
         low, high = sorted(run["p50_ms"] for run in cp["runs"])
         assert_equal(cp["p50_ms"], {"median": (low + high) / 2, "min": low, "max": high})
         assert low >= 40, cp
