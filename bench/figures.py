@@ -33,6 +33,7 @@ from tables import Json
 
 PAGE, README, CHART = "docs/benchmarks.md", "README.md", "docs/throughput.svg"
 PEERS = ETCD, REDIS, VALKEY = "etcd", "redis-server", "valkey-server"
+STEADY_SECONDS = 600
 
 
 @dataclass(frozen=True)
@@ -42,9 +43,9 @@ class Section:
     programs: Sequence[str] = ()
 
 
-def sections(program: str, smoke: bool) -> dict[str, Section]:
+def sections(program: str, smoke: bool, seconds: int = STEADY_SECONDS) -> dict[str, Section]:
     def steady(systems: list[str], rate: str) -> Callable[[], Json]:
-        return lambda: steady_latency.measure(program, systems, 2 if smoke else 600, rate)
+        return lambda: steady_latency.measure(program, systems, 2 if smoke else seconds, rate)
 
     def cold() -> Json:
         if smoke:
@@ -122,9 +123,13 @@ def main() -> int:
     parser.add_argument("--render", action="store_true", help="use the saved results")
     parser.add_argument("--smoke", action="store_true",
                         help="measure briefly, omit the section build, and change no document")
+    parser.add_argument("--steady-seconds", type=int, default=STEADY_SECONDS, metavar="N",
+                        help="the duration of each run of steady and steady-own")
     options = parser.parse_intermixed_args()
+    if options.steady_seconds < 1:
+        parser.error("--steady-seconds must be positive")
     program = str(options.program.resolve())
-    known = sections(program, options.smoke)
+    known = sections(program, options.smoke, options.steady_seconds)
     saved = ROOT / "build/figures"
     if options.smoke:
         saved /= "smoke"

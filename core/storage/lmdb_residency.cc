@@ -114,7 +114,7 @@ void Residency::read_ahead(std::uint64_t root, ByteView key) {
   std::ranges::sort(extents, {}, &FileExtent::offset);
   for (auto at = extents.begin(); at != extents.end();) {
     FileExtent joined = *at;
-    while (++at != extents.end() && at->offset <= joined.offset + joined.bytes) {
+    for (; at != extents.end() && at->offset <= joined.offset + joined.bytes; ++at) {
       joined.bytes = std::max(joined.bytes, at->offset + at->bytes - joined.offset);
     }
     start_reading(joined);
