@@ -55,9 +55,13 @@ TEST_CASE("long range: read whole by stock clients, and resident memory hardly g
     if (keys == kUsual) CHECK(memory(cluster.node(0), "VmHWM") < before + kMost);
   };
   const std::string all = R"({"key":"AA==","range_end":"AA=="})";
-  read("curl -s http://" + at + "/v3/kv/range -d '" + all + R"(' | grep -o '"key":')", keys);
+  // grep is very slow on one long line from a pipe.
+  const std::string key_fields = R"( | tr , '\n' | grep -o '"key":')";
+  read("curl -s http://" + at + "/v3/kv/range -d '" + all + "'" + key_fields, keys);
   if (installed("/usr/bin/etcdctl")) {
-    read("ETCDCTL_API=3 /usr/bin/etcdctl --endpoints=" + at + " get '' --from-key", 2 * keys);
+    read("ETCDCTL_API=3 /usr/bin/etcdctl --command-timeout=60s --endpoints=" + at +
+             " get '' --from-key",
+         2 * keys);
   }
   // Our own asks for pages, all of one revision.
   const std::string own = capstan_program() + " get '' --prefix --endpoints=" + at;
