@@ -12,6 +12,8 @@
 // LMDB keeps the memory that its largest commit took, until the file is closed. After a busy time
 // it is therefore opened anew (rest()): beside the old opening first, then one takes the other's
 // place between two reads. The map grows in the same way.
+#include "core/storage/lmdb_base.h"
+
 #include <fcntl.h>
 #include <lmdb.h>
 #include <sys/mman.h>
@@ -31,7 +33,6 @@
 #include <thread>
 #include <utility>
 
-#include "core/storage/lmdb_base.h"
 #include "core/storage/lmdb_file.h"
 #include "core/storage/lmdb_pacing.h"
 #include "core/storage/lmdb_reader.h"

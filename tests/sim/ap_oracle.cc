@@ -5,6 +5,7 @@
 #include "core/util/hash.h"
 #include "core/util/limits.h"
 #include "node/admin/heal_report.h"
+#include "tests/sim/warm_rows.h"
 
 namespace capstan::sim {
 
@@ -109,9 +110,11 @@ void ApOracle::witness(std::size_t operation, const Asked& asked, node::Machine&
     Before& before = before_[operation] = {.vector = then.vector, .whole = then.ahead_hash == 0};
     if (!range->kvs.empty()) before.value = range->kvs.front().value;
   };
-  machine.submit(request_of(RangeRequest{.range = {asked.op.key, ""}, .serializable = true}),
-                 record);
+  const RangeRequest read{.range = {asked.op.key, ""}, .serializable = true};
+  warm_rows(machine, read);
+  machine.submit(request_of(read), record);
   finish_ap_jobs(machine);
+  warm_rows(machine, asked.request.body);
 }
 
 bool ApOracle::converged(bool whole) const {

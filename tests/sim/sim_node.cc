@@ -13,6 +13,7 @@
 #include "tests/sim/batched_request.h"
 #include "tests/sim/oversized_writer.h"
 #include "tests/sim/state_report.h"
+#include "tests/sim/warm_rows.h"
 #include "tests/support/copied_base.h"
 
 namespace capstan::sim {
@@ -59,6 +60,7 @@ bool waits_for_fill(const node::Machine& machine) {
 Reply reply_at_once(node::Machine& machine, RequestBody body, Caller caller) {
   auto slot = std::make_shared<std::optional<Reply>>();
   const bool is_session = std::holds_alternative<SessionRequest>(body);
+  warm_rows(machine, body);
   machine.submit(request_of(std::move(body), std::move(caller)),
                  [slot](Reply reply) { *slot = std::move(reply); });
   // A session request can come from an answer, where the turn must not end.
@@ -199,6 +201,9 @@ void SimNode::start() {
     return Status();
   };
   config.engine.interpret_script = net::script::interpret;
+  if (options_.cold_rows) {  // a request takes many slices, which a server runs without a pause
+    config.engine.wants_turn = [this](Micros delay) { wake_after(std::max<Micros>(delay, 100)); };
+  }
   host(std::make_unique<node::Machine>(config, *base_, *disk_, *this, std::move(recovered),
                                        &stores_));
   if (const cp::Engine* engine = machine()->cp_engine()) {
