@@ -110,7 +110,7 @@ async function freeAddresses(count) {
   const servers = Array.from({ length: count }, () => http.createServer().listen(0, '127.0.0.1'));
   await Promise.all(servers.map((server) => once(server, 'listening')));
   const addresses = servers.map((server) => `127.0.0.1:${server.address().port}`);
-  await Promise.all(servers.map((server) => once(server.close(), 'close')));
+  await Promise.all(servers.map((server) => new Promise((closed) => server.close(closed))));
   return addresses;
 }
 async function logIn(page, user, password) {
@@ -310,7 +310,8 @@ await test('the dashboard works under the path prefix of a proxy, and reconnects
   await write(page, 'AP n1', 'by proxy');
   await sees(page, card('AP n2') + ' .held', 'by proxy');
   const { port } = proxy.address();
-  proxy.close().closeAllConnections();
+  proxy.close();
+  proxy.closeAllConnections();
   await sees(page, '#banner', 'Reconnecting');
   proxy.listen(port, '127.0.0.1');
   await sees(page, '#banner', 'No partition');
