@@ -90,15 +90,15 @@ def peak_table(results: Json, quantiles: Sequence[str]) -> str:
     peaks = {system["name"]: system["peak"] for system in results["systems"]}
     rows = []
     for system in results["systems"]:
-        name, peak, common = system["name"], system["peak"], system["common"]
+        # The common rate comes first, while a new cluster may still preallocate its WAL.
+        name, peak, light = system["name"], system["peak"], system["sweep"][0]
         own = OWN_BY_PROTOCOL[system["protocol"]]
         rows.append([name, spread(sample(peak), 1e-3) + mark(peak),
                      "" if name[:2] in ("CP", "AP") else
                      f"{own[:2]}: {rate_ratio(peaks[own], peak)}",
-                     *(spread(sample(common, f"{x}_ms")) + mark(common) for x in quantiles)])
-    offered = results["systems"][0]["common"]["offered"]
+                     *(spread(sample(light, f"{x}_ms")) + mark(light) for x in quantiles)])
     text = table(["System", "Peak, thousand writes/s", "Capstan / peer",
-                  *(f"{x} ms at {offered:,}/s" for x in quantiles)], rows)
+                  *(f"{x} ms at 10% of peak" for x in quantiles)], rows)
     if overlap(sample(peaks["CP"]), sample(peaks["AP"])):
         text += "\n\nThe peak ranges of CP and AP overlap."
     return text

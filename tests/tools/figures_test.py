@@ -21,7 +21,7 @@ def system(name, protocol, thousands, limited=False):
     return {"name": name, "protocol": protocol,
             "peak": {"generator_limited": limited,
                      "runs": [{"per_second": 1000 * x} for x in thousands]},
-            "common": {"offered": 1000, "runs": [{"p50_ms": 0.5, "p99_ms": 2}]}}
+            "sweep": [{"runs": [{"p50_ms": 0.5, "p99_ms": 2}]}]}
 
 
 RECORD = {"versions": ["Capstan 9.9", "etcd 8.8"], "machine": "7 cores", "results": {
