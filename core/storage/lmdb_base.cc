@@ -33,6 +33,7 @@
 #include <thread>
 #include <utility>
 
+#include "core/storage/cold_lookups.h"
 #include "core/storage/lmdb_file.h"
 #include "core/storage/lmdb_pacing.h"
 #include "core/storage/lmdb_reader.h"
@@ -40,7 +41,6 @@
 #include "core/storage/lmdb_txn.h"
 #include "core/storage/lmdb_writer.h"
 #include "core/storage/mapped_file.h"
-#include "core/storage/page_loader.h"
 #include "core/storage/run_filter_builder.h"
 #include "core/util/check.h"
 #include "core/util/memory_limit.h"
@@ -56,10 +56,6 @@ constexpr std::size_t kSpaces = static_cast<std::size_t>(Space::kCount);
 constexpr std::uint64_t kMapBytesMin = 1ull << 20;
 constexpr std::size_t kBusyChanges = 4096;  // each may take a page: 16 MiB
 constexpr std::size_t kUnmapSlice = 16 * 1024 * 1024;
-// A backend is cold from a read that finds a page missing, until so many reads have found none.
-constexpr std::uint64_t kColdReads = 100'000;
-constexpr std::uint64_t kReadsPerSample = 64;
-constexpr std::size_t kLoadedKeys = 16384;
 
 // One opening of the file.
 struct Opened : Layout {
@@ -108,7 +104,7 @@ class LmdbBase final : public Base {
   Status scan_back(Space space, ByteView from, ByteView to, const Visitor& visit) const override;
   Result<std::unique_ptr<BaseView>> view() const override;
   PageLoad load(Space space, ByteView key, Lookup lookup) const override;
-  void on_loaded(const std::function<void()>& notify) override { loader_.on_loaded(notify); }
+  void on_loaded(const std::function<void()>& notify) override { lookups_.on_loaded(notify); }
   Status install() override;
   Status drop_staged() override;
   void allow_runs(const RunPolicy& policy) override {
@@ -162,8 +158,7 @@ class LmdbBase final : public Base {
   // These two need the lock.
   Result<TxnReader> begin_reading() const;
   void end_reading() const;
-  // These two need a Reading.
-  std::vector<FileExtent> missing_pages(Space space, ByteView key, Lookup lookup) const;
+  // Needs a Reading.
   void sample_read(Space space, ByteView key, Lookup lookup) const;
 
   std::string directory_;
@@ -179,9 +174,7 @@ class LmdbBase final : public Base {
   mutable std::optional<TxnReader> reader_;
   mutable SortedGroups groups_;  // of reader_
   mutable int reading_ = 0;  // scans nest: a visitor may read
-  mutable std::uint64_t reads_ = 0, cold_until_ = 0;
-  mutable PageLoader loader_;
-  mutable std::vector<std::uint64_t> loaded_keys_;  // the hashes of lookups that need no load
+  mutable ColdLookups lookups_;
   std::optional<RunPolicy> policy_;
   std::uint64_t shadowed_bytes_ = 0;
   std::atomic<std::uint64_t> last_commit_ = 0;
@@ -419,36 +412,16 @@ void LmdbBase::end_reading() const {
   groups_ = {};
 }
 
-std::vector<FileExtent> LmdbBase::missing_pages(Space space, ByteView key, Lookup lookup) const {
-  std::vector<FileExtent> missing =
-      reader_->missing_pages(space, StoredKey(key, file_->salt).view(), lookup);
-  if (!missing.empty()) cold_until_ = reads_ + kColdReads;
-  set_cold(reads_ < cold_until_);
-  return missing;
-}
-
-// The samples are irregular, because requests read their rows in a fixed pattern.
 void LmdbBase::sample_read(Space space, ByteView key, Lookup lookup) const {
-  constexpr std::uint64_t kGoldenRatio = 0x9e3779b97f4a7c15;
-  if (reads_++ * kGoldenRatio > UINT64_MAX / kReadsPerSample || key.empty()) return;
-  missing_pages(space, key, lookup);
+  lookups_.count_read(*reader_, space, key, lookup);
+  set_cold(lookups_.is_cold());
 }
 
 PageLoad LmdbBase::load(Space space, ByteView key, Lookup lookup) const {
   const Reading reading(*this);
   if (!reading.status()) return nullptr;  // the read reports the error
-  // A request asks several times on its way. Results expire, because pages can be evicted.
-  loaded_keys_.resize(kLoadedKeys);
-  const std::uint64_t age = reads_ / kLoadedKeys + mdb_txn_id(reader_->txn());
-  const std::uint64_t hash = xxh3(key, age * kSpaces + std::to_underlying(space)) +
-                             (lookup == Lookup::kExact ? 0 : 1);
-  std::uint64_t& slot = loaded_keys_[hash % kLoadedKeys];
-  if (slot == hash) return nullptr;
-  PageLoad last;
-  for (const FileExtent pages : missing_pages(space, key, lookup)) {
-    last = loader_.load(file_->fd, pages);
-  }
-  if (last == nullptr) slot = hash;
+  PageLoad last = lookups_.load(*reader_, file_->fd, space, key, lookup);
+  set_cold(lookups_.is_cold());
   return last;
 }
 
@@ -462,9 +435,7 @@ Result<std::optional<std::string>> LmdbBase::get(Space space, ByteView key) cons
   if (code == MDB_NOTFOUND) return std::nullopt;
   if (code != 0) return failed("get", code);
   if (record.size() > file_->page_bytes && file_->exceeds_memory) {
-    for (const FileExtent pages : missing_pages(space, key, Lookup::kExact)) {
-      reader_->start_reading(pages);
-    }
+    lookups_.read_value(*reader_, space, key);
   }
   const Result<Row> row = row_of(space, stored.view(), record);
   if (!row) return std::unexpected(row.error());
@@ -532,7 +503,10 @@ Status LmdbBase::transact_once(const Work& work) {
 
 void LmdbBase::follow(const RunManifest& manifest) {
   runs_per_space_ = manifest.runs_per_space_max();
-  filters_.keep_if([&](std::uint64_t run) { return manifest.find(run) != nullptr; });
+  filters_.keep_if([&](std::uint64_t id) {
+    const std::optional<Space> tree = RunFilters::tree_of(id);
+    return tree ? !manifest.of(*tree).empty() : manifest.find(id) != nullptr;
+  });
   const std::uint64_t shadowed = manifest.total(&RunInfo::shadowed_bytes);
   const std::scoped_lock lock(reading_lock_);
   shadowed_bytes_ = shadowed;

@@ -113,6 +113,8 @@ Result<TxnReader> TxnReader::open(MDB_txn* txn, const Layout& layout, const RunF
     for (const RunInfo& run : reader.manifest_.of(static_cast<Space>(space))) {
       reader.filters_[space].push_back(filters.find(run.id));
     }
+    if (reader.filters_[space].empty()) continue;
+    reader.tree_filters_[space] = filters.find(RunFilters::id_of_tree(static_cast<Space>(space)));
   }
   return reader;
 }
@@ -132,8 +134,14 @@ int TxnReader::find_in_runs(Space space, ByteView stored_key, ByteView& record) 
   return MDB_NOTFOUND;
 }
 
+bool TxnReader::tree_may_hold(Space space, ByteView stored_key) const {
+  const auto& filter = tree_filters_[std::to_underlying(space)];
+  return filter == nullptr || filter->may_hold(RunFilter::hash(stored_key));
+}
+
 int TxnReader::find(Space space, ByteView stored_key, ByteView& record) const {
   if (const int code = find_in_runs(space, stored_key, record); code != MDB_NOTFOUND) return code;
+  if (!tree_may_hold(space, stored_key)) return MDB_NOTFOUND;
   MDB_val key = val(stored_key), value{};
   const int code = mdb_get(txn_, tree(space), &key, &value);
   record = bytes_of(value);
@@ -190,6 +198,7 @@ std::vector<FileExtent> TxnReader::missing_pages(Space space, ByteView stored_ke
     ByteView record;
     if (pages ? all[i] != nullptr : find_in_run(source, stored_key, record) == 0) return missing;
   }
+  if (exact && !tree_may_hold(space, stored_key)) return missing;
   if (const auto pages = residency_.first_missing(root_page(space), stored_key, lookup)) {
     missing.push_back(*pages);
   }

@@ -49,7 +49,10 @@ class TxnReader {
   int find_in_runs(Space space, ByteView stored_key, ByteView& record) const;
   Status scan(const Scan& scan) const;
 
-  // These three see the last commit, and never wait for the disk.
+  // These four see the last commit, and never wait for the disk.
+  bool is_empty(Space space) const {
+    return filters(space).empty() && root_page(space) == UINT64_MAX;
+  }
   // The next pages that the lookup needs and the page cache lacks.
   std::vector<FileExtent> missing_pages(Space space, ByteView stored_key, Lookup lookup) const;
   void start_reading(FileExtent extent) const { residency_.start_reading(extent); }
@@ -70,6 +73,7 @@ class TxnReader {
   TxnReader(MDB_txn* txn, const Layout& layout)
       : txn_(txn), layout_(&layout), residency_(layout.map, layout.page_bytes) {}
 
+  bool tree_may_hold(Space space, ByteView stored_key) const;
   // Space::kCount stands for the database of the runs.
   std::uint64_t root_page(Space space) const;
 
@@ -78,6 +82,7 @@ class TxnReader {
   std::size_t live_ = 0;
   RunManifest manifest_;
   std::array<Filters, static_cast<std::size_t>(Space::kCount)> filters_;
+  std::array<Filters::value_type, static_cast<std::size_t>(Space::kCount)> tree_filters_;
   mutable Residency residency_;
   mutable std::array<std::uint64_t, static_cast<std::size_t>(Space::kCount) + 1> roots_{};
 };

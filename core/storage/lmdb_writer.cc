@@ -87,8 +87,7 @@ void read_old_row(const TxnReader& reader, const ChangeRef& change) {
 std::uint64_t filter_bytes(const RunManifest& manifest) {
   std::uint64_t bytes = 0;
   for (std::uint8_t i = 0; i < std::to_underlying(Space::kCount); ++i) {
-    for (const RunInfo& run : manifest.of(Space{i}))
-      bytes += RunFilter::bytes_for(run.rows, run.level);
+    for (const RunInfo& run : manifest.of(Space{i})) bytes += RunFilter::bytes_for(run.rows);
   }
   return bytes;
 }
@@ -294,6 +293,8 @@ Status TxnWriter::write_to_tree(Space space, std::span<const ChangeRef> changes)
   std::deque<RunEraser> erasers;
   for (const RunInfo& run : runs) erasers.emplace_back(reader_.run(space, run.id));
   TreeWriter tree(reader_.txn(), reader_.tree(space));
+  const std::shared_ptr<RunFilter> tree_filter = filters_.find(RunFilters::id_of_tree(space));
+  CAPSTAN_ASSERT(tree_filter == nullptr || !runs.empty());
   for (std::size_t at = 0; at < changes.size(); ++at) {
     const ChangeRef& change = changes[at];
     if (at + kPrefetchDistance < changes.size()) prefetch_change(changes[at + kPrefetchDistance]);
@@ -309,7 +310,9 @@ Status TxnWriter::write_to_tree(Space space, std::span<const ChangeRef> changes)
     if (const int code = tree.apply(change, key); code != 0) {
       return failed(change.value ? "put" : "erase", code);
     }
+    if (tree_filter != nullptr && change.value) tree_filter->add(hash);
   }
+  filters_.publish(RunFilters::id_of_tree(space), tree_filter);
   for (std::size_t i = 0; i < runs.size(); ++i) {
     if (const int code = erasers[i].finish(); code != 0) return failed("erase", code);
     runs[i].remove(erasers[i].erased_rows(), erasers[i].erased_bytes());
@@ -326,7 +329,7 @@ Status TxnWriter::write_run(Space space, std::span<ChangeRef> puts, std::uint64_
     });
   }
   RunInfo info{.id = manifest_.take_id(), .rows = puts.size(), .shadowed_bytes = shadowed_bytes};
-  auto filter = std::make_shared<RunFilter>(puts.size(), info.level);
+  auto filter = std::make_shared<RunFilter>(puts.size());
   RunAppender run(reader_.run(space, info.id));
   std::array<char, kRunRecordBytesMax> record;
   for (std::size_t i = 0; i < puts.size(); ++i) {
@@ -379,6 +382,7 @@ Status TxnWriter::merge(const RunPolicy& policy, bool into_trees) {
   }
   if (code != 0) return failed("merge", code);
   if (merge->target == RunInfo::kTree) {
+    filters_.publish(RunFilters::id_of_tree(space), nullptr);
     TreeWriter tree(reader_.txn(), reader_.tree(space));
     std::uint64_t replaced_bytes = 0;
     code = move_into_tree(inputs, tree, {reader_, space, RunInfo::kTree}, policy.step_bytes);
@@ -387,7 +391,7 @@ Status TxnWriter::merge(const RunPolicy& policy, bool into_trees) {
   RunInfo& output = *std::ranges::find(runs, merge->target, &RunInfo::id);
   const bool starts = reader_.manifest().find(output.id) == nullptr;
   const std::shared_ptr<RunFilter> filter =
-      starts ? std::make_shared<RunFilter>(manifest_.final_rows(space, output), output.level)
+      starts ? std::make_shared<RunFilter>(manifest_.final_rows(space, output))
              : filters_.find(output.id);
   code = move_into_run(inputs, reader_.run(space, output.id), output, *filter, policy.step_bytes);
   filters_.publish(output.id, filter);

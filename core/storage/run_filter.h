@@ -1,6 +1,7 @@
-// Bloom filters for the sorted runs of the LMDB backend. They exist only in memory.
+// Bloom filters for the sorted runs and small trees of the LMDB backend. They exist only in memory.
 #pragma once
 
+#include <algorithm>
 #include <array>
 #include <atomic>
 #include <cstddef>
@@ -9,9 +10,11 @@
 #include <map>
 #include <memory>
 #include <mutex>
+#include <optional>
 #include <utility>
 #include <vector>
 
+#include "core/storage/base.h"
 #include "core/util/hash.h"
 #include "core/util/types.h"
 
@@ -21,29 +24,33 @@ namespace capstan::lmdb {
 // cache line. One thread may add keys while others query.
 class RunFilter {
  public:
-  // A false positive costs a page read in a run of any size. The small runs of the first levels
-  // therefore get more bits. 12 bits give under 1%.
-  static std::uint64_t bytes_for(std::uint64_t keys, std::uint64_t level) {
-    return keys * (level < 2 ? 18 : 12) / 8;
+  // A false positive costs a page read in a run of any size, so small runs get more bits per key.
+  // 12 bits give under 1%.
+  static std::uint64_t bytes_for(std::uint64_t keys) {
+    constexpr std::uint64_t kExtraBytesMax = std::uint64_t{1} << 20;
+    return keys * 12 / 8 + std::min(keys, kExtraBytesMax);
   }
 
-  RunFilter(std::uint64_t keys, std::uint64_t level)
-      : lines_(bytes_for(keys, level) / sizeof(Line) + 1) {}
+  explicit RunFilter(std::uint64_t keys) : lines_(bytes_for(keys) / sizeof(Line) + 1) {}
 
   static std::uint64_t hash(ByteView key) { return xxh3(key); }
 
   void add(std::uint64_t hash) {
-    std::uint64_t bits = spread(hash);
-    for (std::atomic<std::uint64_t>& word : lines_[line_of(hash)].words) {
-      word.store(word.load(std::memory_order_relaxed) | take_bit(bits), std::memory_order_relaxed);
+    const std::uint64_t bits = spread(hash);
+    for (std::size_t i = 0; std::atomic<std::uint64_t> & word : lines_[line_of(hash)].words) {
+      const std::uint64_t bit = std::uint64_t{1} << position(bits, i++);
+      word.store(word.load(std::memory_order_relaxed) | bit, std::memory_order_relaxed);
     }
   }
   bool may_hold(std::uint64_t hash) const {
-    std::uint64_t bits = spread(hash), missing = 0;
-    for (const std::atomic<std::uint64_t>& word : lines_[line_of(hash)].words) {
-      missing |= take_bit(bits) & ~word.load(std::memory_order_relaxed);
-    }
-    return missing == 0;
+    const auto& words = lines_[line_of(hash)].words;
+    const std::uint64_t bits = spread(hash);
+    const auto bit = [&](std::size_t i) {
+      return words[i].load(std::memory_order_relaxed) >> position(bits, i);
+    };
+    // Half of the words reject almost every key, so the branch is predictable.
+    return (bit(0) & bit(1) & bit(2) & bit(3) & 1) != 0 &&
+           (bit(4) & bit(5) & bit(6) & bit(7) & 1) != 0;
   }
   void prefetch(std::uint64_t hash) const { __builtin_prefetch(&lines_[line_of(hash)]); }
 
@@ -54,8 +61,8 @@ class RunFilter {
 
   std::size_t line_of(std::uint64_t hash) const { return (hash >> 32) * lines_.size() >> 32; }
   static std::uint64_t spread(std::uint64_t hash) { return hash * 0x9e3779b97f4a7c15; }
-  static std::uint64_t take_bit(std::uint64_t& bits) {
-    return std::uint64_t{1} << (std::exchange(bits, bits << 6) >> 58);
+  static std::uint64_t position(std::uint64_t bits, std::size_t word) {
+    return bits << (6 * word) >> 58;
   }
 
   std::vector<Line> lines_;
@@ -63,8 +70,17 @@ class RunFilter {
 
 // The filters of a backend, by run ID. All threads may use it. A writer publishes a filter after it
 // has added keys, and before it commits them.
+//
+// A tree can have a filter while its space has runs, so installing a snapshot ends that filter. A
+// transaction that puts keys into the tree must add them to the filter, or publish null.
 class RunFilters {
  public:
+  static std::uint64_t id_of_tree(Space space) { return UINT64_MAX - std::to_underlying(space); }
+  static std::optional<Space> tree_of(std::uint64_t id) {
+    if (id <= id_of_tree(Space::kCount)) return std::nullopt;
+    return static_cast<Space>(UINT64_MAX - id);
+  }
+
   void publish(std::uint64_t run, std::shared_ptr<RunFilter> filter) {
     const std::scoped_lock lock(mutex_);
     filters_[run].swap(filter);

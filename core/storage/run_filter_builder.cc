@@ -1,8 +1,37 @@
 #include "core/storage/run_filter_builder.h"
 
+#include <algorithm>
 #include <utility>
 
 namespace capstan::lmdb {
+namespace {
+
+// With this filter, the lookup of a new key reads no page. It is built in one step, so that no put
+// can intervene. A large tree therefore gets none.
+Status build_tree_filter(const TxnReader& reader, Space space, RunFilters& filters) {
+  constexpr std::size_t kTreeBytesMax = std::size_t{64} << 20;
+  const RunManifest::Runs& runs = reader.manifest().of(space);
+  const bool is_merging = std::ranges::count(runs, RunInfo::kTree, &RunInfo::target) > 0;
+  if (runs.empty() || is_merging || filters.find(RunFilters::id_of_tree(space)) != nullptr)
+    return {};
+  MDB_stat tree{};
+  int code = mdb_stat(reader.txn(), reader.tree(space), &tree);
+  if (code != 0) return failed("stat", code);
+  const std::size_t bytes = (tree.ms_leaf_pages + tree.ms_overflow_pages) * tree.ms_psize;
+  if (std::max(bytes, tree.ms_entries) > kTreeBytesMax) return {};
+  auto filter = std::make_shared<RunFilter>(tree.ms_entries);
+  TreeCursor cursor(reader.txn(), reader.tree(space));
+  ReadAhead ahead(reader, space, RunInfo::kTree);
+  for (code = cursor.seek(Way::kUp, {}); code == 0; code = cursor.next()) {
+    filter->add(RunFilter::hash(cursor.key()));
+    ahead.advance(cursor.key(), cursor.key().size() + cursor.record().size());
+  }
+  if (code != MDB_NOTFOUND) return failed("scan", code);
+  filters.publish(RunFilters::id_of_tree(space), std::move(filter));
+  return {};
+}
+
+}  // namespace
 
 Result<bool> RunFilterBuilder::step(const TxnReader& reader, RunFilters& filters,
                                     std::uint64_t step_bytes) {
@@ -11,13 +40,15 @@ Result<bool> RunFilterBuilder::step(const TxnReader& reader, RunFilters& filters
     for (const RunInfo& run : reader.manifest().of(space)) {
       if (filters.find(run.id) != nullptr) continue;
       if (std::exchange(run_, run.id) != run.id) {
-        filter_ = std::make_shared<RunFilter>(reader.manifest().final_rows(space, run), run.level);
+        filter_ = std::make_shared<RunFilter>(reader.manifest().final_rows(space, run));
         resume_at_.clear();
       }
       const Status extended = extend(reader, reader.run(space, run.id), filters, step_bytes);
       if (!extended) return std::unexpected(extended.error());
       return true;
     }
+    const Status built = build_tree_filter(reader, space, filters);
+    if (!built) return std::unexpected(built.error());
   }
   *this = {};
   return false;

@@ -12,7 +12,8 @@ namespace capstan::lmdb {
 class RunFilterBuilder {
  public:
   // Reads about `step_bytes` of a run that lacks its filter. Returns false if no run does. No merge
-  // may add rows to a run until then.
+  // may add rows to a run until then. Also builds the filters of the trees, so the transaction
+  // must not have changed a row yet.
   Result<bool> step(const TxnReader& reader, RunFilters& filters, std::uint64_t step_bytes);
 
  private:

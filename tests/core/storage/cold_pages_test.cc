@@ -131,6 +131,16 @@ TEST_CASE("cold pages: reads alone find out whether the backend is cold") {
   CHECK_FALSE(backend.base->is_cold());
 }
 
+TEST_CASE("cold pages: the lookup of a new key rarely needs a page") {
+  ColdBackend backend;
+  REQUIRE(backend.base->maintain(0));
+  if (!backend.evict(false)) return;
+  int loads = 0;
+  for (int i = 0; i < 2000; ++i) loads += backend.await(backend.any_key() + "new");
+  CHECK(loads < 20);
+  for (const auto& [key, value] : backend.rows) backend.check_get(key);
+}
+
 // Without read-ahead, each page is a fault. So is each wait for a read that is in progress.
 TEST_CASE("cold pages: scans and merges read ahead") {
   ColdBackend backend;

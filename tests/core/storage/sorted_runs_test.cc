@@ -267,6 +267,29 @@ TEST_CASE("sorted runs: the filter limit moves the runs into the trees") {
   store.check_all();
 }
 
+TEST_CASE("sorted runs: the filter of a tree hides no key that enters the tree later") {
+  RunStore store;
+  store.put_new(2000);
+  store.put_new(80);
+  REQUIRE(store.has_runs());  // also builds the filter
+  SUBCASE("by a put") { store.put_new(20, std::string(3000, 'v')); }
+  SUBCASE("by a merge") { REQUIRE(store.merge(kSecond, 5) == 5); }
+  SUBCASE("by a snapshot") {
+    store.model.clear();
+    for (int i = 0; i < 2000; ++i) store.model[store.new_key()] = std::string(100, 's');
+    std::vector<Change> rows;
+    for (const Space space : {Space::kNow, Space::kCell}) {
+      for (const auto& [key, value] : store.model) rows.push_back({space, key, value});
+    }
+    REQUIRE(store.base->stage(rows));
+    REQUIRE(store.base->install());
+  }
+  store.check_all();
+  store.put_new(80);
+  REQUIRE(store.has_runs());
+  store.check_all();
+}
+
 TEST_CASE("sorted runs: commits merge runs if maintain() is never called") {
   RunStore store;
   store.put_new(2000);
@@ -328,8 +351,8 @@ TEST_CASE("run manifest: it survives encoding, and every changed byte is detecte
 }
 
 TEST_CASE("run filter: it has no false negatives and under 1% false positives") {
-  constexpr int kKeys = 20'000;
-  lmdb::RunFilter filter(kKeys, 2);
+  constexpr int kKeys = 3'000'000;  // a smaller filter has more bits per key
+  lmdb::RunFilter filter(kKeys);
   const auto hash = [](int i) { return lmdb::RunFilter::hash(std::to_string(i)); };
   for (int i = 0; i < kKeys; ++i) filter.add(hash(i));
   int found = 0, false_positives = 0;
