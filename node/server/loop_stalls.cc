@@ -9,6 +9,7 @@ namespace capstan::node {
 
 void LoopStalls::turn_took(Micros busy) {
   busy_.record(static_cast<std::uint64_t>(busy));
+  if (busy > kSlow && busy - run_delay_.waited() > kSlow) ++slow_;
   if (busy >= kThreshold) {
     ++unlogged_;
     longest_unlogged_ = std::max(longest_unlogged_, busy);
@@ -29,6 +30,9 @@ void LoopStalls::write(MetricsText& out) const {
                         "Busy time of an event loop iteration in seconds.", "", busy_);
   out.gauge("capstan_loop_iteration_max_seconds", "Longest event loop iteration since the start.",
             "", static_cast<double>(busy_.max()) / 1e6);
+  out.counter("capstan_loop_slow_iterations_total",
+              "Event loop iterations over 50 ms, not counting waits for a CPU.", "",
+              static_cast<double>(slow_));
 }
 
 }  // namespace capstan::node

@@ -1,7 +1,11 @@
 // The components of a server, wired to a machine in memory. They open no socket and no file.
 #include <doctest/doctest.h>
+#include <sched.h>
 
+#include <atomic>
 #include <chrono>
+#include <ctime>
+#include <filesystem>
 #include <optional>
 #include <string>
 #include <thread>
@@ -13,6 +17,7 @@
 #include "node/server/member_tracker.h"
 #include "tests/support/loop_until.h"
 #include "tests/support/memory_node.h"
+#include "tests/support/skip.h"
 #include "tests/support/temp_dir.h"
 
 namespace capstan::node {
@@ -159,6 +164,41 @@ TEST_CASE("loop stalls: the first is logged at once, and later ones are summaris
   MetricsText text;
   stalls.write(text);
   CHECK(text.take().contains("\ncapstan_loop_iteration_max_seconds 0.9\n"));
+}
+
+TEST_CASE("loop stalls: a wait for a CPU does not make an iteration slow") {
+  if (!std::filesystem::exists("/proc/thread-self/schedstat")) {
+    return test::skip("the kernel reports no scheduler statistics");
+  }
+  std::jthread([] {
+    cpu_set_t one_cpu{};
+    CPU_SET(static_cast<std::size_t>(sched_getcpu()), &one_cpu);
+    CHECK(sched_setaffinity(0, sizeof one_cpu, &one_cpu) == 0);
+    net::Loop loop;
+    LoopStalls stalls(loop);
+    // The reported duration is fixed, so a pause of the host does not change the result.
+    const auto metrics_after_turn = [&](Micros busy, const auto& work) {
+      stalls.begin_turn(net::Loop::clock());
+      work();
+      stalls.turn_took(busy);
+      MetricsText text;
+      stalls.write(text);
+      return text.take();
+    };
+    const auto yield_to_rival = [] {
+      std::atomic<bool> done = false;
+      const std::jthread rival([&] {
+        for (timespec used{}; used.tv_nsec < 100'000'000 && used.tv_sec == 0;) {
+          clock_gettime(CLOCK_THREAD_CPUTIME_ID, &used);
+        }
+        done = true;
+      });
+      while (!done) std::this_thread::yield();
+    };
+    CHECK(
+        metrics_after_turn(100 * kMillisecond, yield_to_rival).contains("slow_iterations_total 0"));
+    CHECK(metrics_after_turn(60 * kSecond, [] {}).contains("slow_iterations_total 1"));
+  }).join();
 }
 
 TEST_CASE("fault injector: a refused command changes nothing, and a heal ends every fault") {
