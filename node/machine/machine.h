@@ -121,7 +121,7 @@ class Machine {
   //           kShuttingDown    after stop()
   //           and all of the engine's
   Sequencing submit(Request&& request, Answer answer, RequestObserver* observer = nullptr) {
-    return start(std::move(request), std::move(answer), observer, false);
+    return start(std::move(request), std::move(answer), observer, {});
   }
   // Runs the leading commands that one AP keyspace can serve at once.
   void run_batch(Caller&& caller, Epoch epoch, CommandBatch& batch,
@@ -193,12 +193,13 @@ class Machine {
 
   // ---- node/machine/machine_requests.cc
   struct Call;
-  // `waited`: for a change of mode that is over now. `loaded`: it has waited for its rows.
-  Sequencing start(Request&& request, Answer answer, RequestObserver* observer, bool waited,
-                   bool loaded = false);
+  // The waits that a request has completed.
+  struct Waited {
+    bool for_keyspace = false, for_rows = false;
+  };
+  Sequencing start(Request&& request, Answer answer, RequestObserver* observer, Waited waited);
   std::optional<Refusal> check(const Request& request, Mode mode) const;
-  Sequencing wait(Request&& request, Answer answer, Wait until, bool for_keyspace,
-                  bool for_rows = false);
+  Sequencing wait(Request&& request, Answer answer, Wait until, Waited waited);
   Sequencing admit(Call& call, const KeyspaceRule& rule, Request&& request, Answer answer,
                    bool waited);
   Sequencing dispatch(Call& call, const KeyspaceRule& rule, Request&& request, Answer answer);

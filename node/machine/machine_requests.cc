@@ -90,8 +90,8 @@ struct Machine::Call {
   std::unique_ptr<std::string> session = {};  // the request's token, if the reply returns one
 };
 
-Sequencing Machine::start(Request&& request, Answer answer, RequestObserver* observer, bool waited,
-                          bool loaded) {
+Sequencing Machine::start(Request&& request, Answer answer, RequestObserver* observer,
+                          Waited waited) {
   const std::shared_ptr<const Catalog> snapshot = catalog();
   auto [rule, misrouted] = route(*snapshot, request);
   const RequestBody& body = request.body;
@@ -128,21 +128,24 @@ Sequencing Machine::start(Request&& request, Answer answer, RequestObserver* obs
   if (call.to_founding_group) target = {config_.mode, true};
   if (auto why = access_->admit(target, request, done)) {
     auto until = access_->wait_for(target, request, waits_);
-    return until ? wait(std::move(request), std::move(done), *until, false) : refuse(*why);
+    return until ? wait(std::move(request), std::move(done), *until, {}) : refuse(*why);
   }
   if (keyspace_log_ && keyspace_log_->holds(body)) {
     auto until = keyspace_log_->wait_for(request);
-    return until ? wait(std::move(request), std::move(done), *until, true) : refuse(until.error());
+    if (!until) return refuse(until.error());
+    return wait(std::move(request), std::move(done), *until, {.for_keyspace = true});
   }
   if (auto why = check(request, rule.mode)) return refuse(*why);
   // Only a permitted request may occupy the queue.
-  if (!loaded && cold_.is_active() && !request.caller.node_itself &&
+  if (!waited.for_rows && cold_.is_active() && !request.caller.node_itself &&
       !access_->denied(request.caller, body)) {
     if (auto until = cold_.wait_for(rule.group(), request)) {
-      return wait(std::move(request), std::move(done), *std::move(until), waited, true);
+      waited.for_rows = true;
+      return wait(std::move(request), std::move(done), *std::move(until), waited);
     }
   }
-  if (!misrouted) return admit(call, rule, std::move(request), std::move(done), waited);
+  if (!misrouted)
+    return admit(call, rule, std::move(request), std::move(done), waited.for_keyspace);
   if (misrouted->reason != Reason::kNotSupported || !can_cross(body)) return refuse(*misrouted);
   read_across(snapshot->rules(), std::move(request), std::move(done), resubmit(),
               config_.engine.request_limits);
@@ -153,11 +156,10 @@ Submit Machine::resubmit() {
   return [this](Request&& request, Answer then) { submit(std::move(request), std::move(then)); };
 }
 
-Sequencing Machine::wait(Request&& request, Answer answer, Wait until, bool for_keyspace,
-                         bool for_rows) {
-  const auto resume = [this, for_keyspace, for_rows](Request&& woken, Answer then) {
+Sequencing Machine::wait(Request&& request, Answer answer, Wait until, Waited waited) {
+  const auto resume = [this, waited](Request&& woken, Answer then) {
     if (config_.engine.wants_turn) config_.engine.wants_turn(0);  // the Raft group's turn has ended
-    start(std::move(woken), std::move(then), nullptr, for_keyspace, for_rows);
+    start(std::move(woken), std::move(then), nullptr, waited);
   };
   waits_.add(std::move(request), std::move(answer), std::move(until), resume);
   return Sequencing::kNone;
@@ -276,7 +278,7 @@ Sequencing Machine::dispatch(Call& call, const KeyspaceRule& rule, Request&& req
   } else if (const auto why = keyspace_write_refusal(); why && is_write(request.body)) {
     answer(refused(*why));
   } else if (auto until = keyspaces_->wait_for(rule, request)) {
-    return wait(std::move(request), std::move(answer), *until, true);
+    return wait(std::move(request), std::move(answer), *until, {.for_keyspace = true});
   } else {
     call.ticket.group_pin = keyspaces_->pin(rule.epoch);
     keyspaces_->submit(rule, std::move(request), std::move(answer));
@@ -292,7 +294,7 @@ void Machine::complete(std::unique_ptr<Call> call, Reply&& reply) {
     Answer done = [this, call = std::move(call)](Reply&& last) mutable {
       complete(std::move(call), std::move(last));
     };
-    start(std::move(*retry), std::move(done), nullptr, true);
+    start(std::move(*retry), std::move(done), nullptr, {.for_keyspace = true});
     return;
   }
   if (call->follows_rules && reply.reason == Reason::kWrongEpoch) reply = switched_meanwhile();
