@@ -3,7 +3,9 @@
 
 The node runs in a memory cgroup. It first receives every key once, in random order, as pipelines of
 64 SETs on 16 connections. The latency of a put is that of its pipeline. Three rounds then read
-1,000 hot keys at 2,000/s, alone and beside 16 connections that read uniformly from all keys.
+1,000 hot keys at 2,000/s, alone and beside each of three streams on 16 connections. Two streams
+read uniformly from all keys, at the same rate and as fast as they can. The third is a control that
+reads hot keys as fast as it can.
 """
 
 import argparse
@@ -68,10 +70,11 @@ def insert(node: Server, keys: Sequence[int]) -> Json:
     return result
 
 
-def read_round(program: str, node: Server, keys: int, seconds: float, flags: Sequence[str]) -> Json:
+def read_round(program: str, node: Server, keys: int, seconds: float, protocol: str,
+               seed: int) -> Json:
     def read(duration: float, *load: str) -> Json:
         result = generate(program, node.port, "--op=get", f"--duration={1000 * duration:.0f}ms",
-                          *flags, *load)[-1]
+                          f"--protocol={protocol}", *load)[-1]
         if result["not_found"]:
             sys.exit(f"{result['not_found']} reads did not find an inserted key")
         return result
@@ -79,12 +82,16 @@ def read_round(program: str, node: Server, keys: int, seconds: float, flags: Seq
     hot = [f"--keys={HOT_KEYS}", "--clients=4", "--inflight=64"]
     read(seconds / 6, *hot, "--warmup=0s")  # a closed loop brings the hot keys into memory
     hot += [f"--rate={HOT_RATE}", "--warmup=500ms"]
-    alone, faults = read(seconds, *hot), loop_faults(node)
+    result, faults = {"alone": read(seconds, *hot)}, loop_faults(node)
+    streams = {"paced": [f"--keys={keys}", f"--rate={HOT_RATE}", f"--seed={2 * seed}"],
+               "flood": [f"--keys={keys}", f"--seed={2 * seed + 1}"],
+               "control": [f"--keys={HOT_KEYS}"]}
     with ThreadPoolExecutor() as pool:
-        cold = pool.submit(read, seconds + 0.2, f"--keys={keys}", f"--clients={CONNECTIONS}",
-                           "--warmup=500ms")
-        return {"alone": alone, "beside": read(seconds, *hot), "cold": cold.result(),
-                "faults": loop_faults(node) - faults}
+        for name, load in streams.items():
+            stream = pool.submit(read, seconds + 0.2, *load, f"--clients={CONNECTIONS}",
+                                 "--warmup=500ms")
+            result[name] = {**read(seconds, *hot), "stream": stream.result()}
+    return {**result, "faults": loop_faults(node) - faults}
 
 
 def measure(program: str, modes: Sequence[str], memory_mib: int = MEMORY_MIB,
@@ -102,8 +109,7 @@ def measure(program: str, modes: Sequence[str], memory_mib: int = MEMORY_MIB,
                 fifths = [insert(node, keys[part::5]) for part in range(5)]
             except ConnectionError as error:
                 sys.exit(f"{error}; the node may have exceeded its limit of {memory_mib} MiB")
-            rounds = [read_round(program, node, count, seconds,
-                                 [f"--seed={seed + 1}", f"--protocol={protocol}"])
+            rounds = [read_round(program, node, count, seconds, protocol, seed + 1)
                       for seed in range(ROUNDS)]
             runs[mode] = {"fifths": fifths, "rounds": rounds, "metrics": metrics(node.port)}
     return {"keys": count, "memory_mib": memory_mib, "runs": runs}
@@ -121,10 +127,11 @@ def render(results: Json) -> str:
         "Last fifth / first": lambda x: f"{fifths(x)[-1] / fifths(x)[0]:.0%}",
         "Longest put, ms": lambda x: f"{max(fifths(x, 'longest_ms')):,.0f}",
         "Hot p99 alone, ms": lambda x: spread(p99(x, "alone")),
-        "Hot p99 beside cold reads, ms": lambda x: spread(p99(x, "beside")),
-        "Beside / alone": lambda x: ratio(p99(x, "beside"), p99(x, "alone")),
-        "Thousand cold reads/s":
-            lambda x: spread([y["cold"]["per_second"] for y in x["rounds"]], 1e-3),
+        "Factor beside 2,000 cold reads/s": lambda x: ratio(p99(x, "paced"), p99(x, "alone")),
+        "Factor beside peak cold reads": lambda x: ratio(p99(x, "flood"), p99(x, "alone")),
+        "Factor beside peak hot reads": lambda x: ratio(p99(x, "control"), p99(x, "alone")),
+        "Peak cold reads, thousand/s":
+            lambda x: spread([y["flood"]["stream"]["per_second"] for y in x["rounds"]], 1e-3),
         "Major faults of the loop: puts / reads":
             lambda x: f"{sum(fifths(x, 'faults')):,} / {sum(y['faults'] for y in x['rounds']):,}",
     }

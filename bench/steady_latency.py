@@ -3,11 +3,12 @@
 
 One node, the leader if there is one, receives gRPC puts of random keys. It also serves a backup
 halfway through the run. CP and etcd retain the history of a tenth of the run. A peak rate is
-measured on a separate cluster, at 16 x 64 over the same keys.
+measured on a separate cluster, at 16 x 64 over the same keys and with compaction.
 
 A probe on each core sleeps and records how late it wakes. With real-time priority, which needs
 root, it sees only stalls of the host and the kernel. Otherwise it also waits for other processes.
-The times of the slowest puts and of the stalls go to stderr.
+Another probe syncs one block of its own file. It sees stalls of the disk, whichever process causes
+them. The times of the slowest puts and of the stalls go to stderr.
 """
 
 import argparse
@@ -15,6 +16,7 @@ import contextlib
 import os
 import subprocess
 import sys
+import tempfile
 import time
 from collections.abc import Callable, Sequence
 from concurrent.futures import ProcessPoolExecutor
@@ -24,26 +26,39 @@ from servers import HOST
 from tables import Json, number, table
 
 SYSTEMS = {"cp": "CP", "ap": "AP", "etcd": "etcd"}
-KEYS, PEAK_SECONDS, WARMUP_SECONDS = 1_000_000, 20, 1
-PROBE_SECONDS, STALL_MS = 0.005, 50
-LOOP_MAX, LOOP = "capstan_loop_iteration_max_seconds", "capstan_loop_iteration_seconds"
-LOOP_BUCKETS = {"over_33_ms": "0.032768", "over_66_ms": "0.065536"}
+KEYS, PEAK_SECONDS, WARMUP_SECONDS = 1_000_000, 60, 1
+PROBE_SECONDS, DISK_PROBE_SECONDS, STALL_MS = 0.005, 0.02, 50
+LOOP_MAX, LOOP_SLOW = "capstan_loop_iteration_max_seconds", "capstan_loop_slow_iterations_total"
 
 
-def probe(core: int, begin: float, seconds: int) -> dict[int, float]:
-    """Returns the longest delay of a wake-up in each second, in ms."""
-    os.sched_setaffinity(0, {core})
+def probe(step: Callable[[], None], pause: float, begin: float, seconds: int) -> dict[int, float]:
+    """Sleeps and calls `step` in turn. Returns the longest delay in each second, in ms."""
     with contextlib.suppress(PermissionError):
         os.sched_setscheduler(0, os.SCHED_FIFO, os.sched_param(1))
     time.sleep(max(0, begin - time.monotonic()))
     delays: dict[int, float] = {}
     before = time.monotonic()
     while (second := int(before - begin)) < seconds:
-        time.sleep(PROBE_SECONDS)
+        time.sleep(pause)
+        step()
         now = time.monotonic()
-        delays[second] = max(delays.get(second, 0), 1000 * (now - before - PROBE_SECONDS))
+        delays[second] = max(delays.get(second, 0), 1000 * (now - before - pause))
         before = now
     return delays
+
+
+def probe_core(core: int, begin: float, seconds: int) -> dict[int, float]:
+    os.sched_setaffinity(0, {core})
+    return probe(lambda: None, PROBE_SECONDS, begin, seconds)
+
+
+def probe_disk(begin: float, seconds: int) -> dict[int, float]:
+    with tempfile.TemporaryFile() as file:
+        def sync_block() -> None:
+            os.pwrite(file.fileno(), bytes(4096), 0)
+            os.fdatasync(file.fileno())
+
+        return probe(sync_block, DISK_PROBE_SECONDS, begin, seconds)
 
 
 def back_up(system: str, program: str, node: Node) -> Json:
@@ -80,9 +95,7 @@ def merged_runs(node: Node) -> int:
 def slow_iterations(system: str, nodes: Sequence[Node]) -> dict[str, float]:
     if system == "etcd":
         return {}
-    seen = [metrics(node.port) for node in nodes]
-    return {name: sum(x[f"{LOOP}_count"] - x[f'{LOOP}_bucket{{le="{bound}"}}'] for x in seen)
-            for name, bound in LOOP_BUCKETS.items()}
+    return {"slow_iterations": sum(metrics(node.port)[LOOP_SLOW] for node in nodes)}
 
 
 def background_work(system: str, nodes: Sequence[Node]) -> Json:
@@ -101,19 +114,23 @@ def print_worst(title: str, by_second: dict[int, float]) -> None:
           file=sys.stderr)
 
 
+def compaction(system: str, seconds: int) -> list[str]:
+    return [] if system == "ap" else ["--auto-compaction-mode=periodic",
+                                      f"--auto-compaction-retention={max(1, seconds // 10)}s"]
+
+
 def half_peak(system: str, program: str, seconds: int, keys: int) -> int:
-    with cluster(system, program) as nodes:
+    seconds = min(seconds, PEAK_SECONDS)
+    with cluster(system, program, compaction(system, seconds)) as nodes:
         peak = generate(program, nodes[0].port, "--clients=16", "--inflight=64", f"--keys={keys}",
-                        f"--duration={min(seconds, PEAK_SECONDS)}s")[-1]
+                        f"--duration={seconds}s")[-1]
     return max(1, int(peak["per_second"] / 2))
 
 
 def run(system: str, program: str, seconds: int, keys: int, rate: int) -> Json:
     print(f"{system}: {rate:,} puts/s for {seconds} s", file=sys.stderr)
-    flags = [] if system == "ap" else ["--auto-compaction-mode=periodic",
-                                       f"--auto-compaction-retention={max(1, seconds // 10)}s"]
-    cores = os.sched_getaffinity(0)
-    with cluster(system, program, flags) as nodes, ProcessPoolExecutor(len(cores) + 1) as pool:
+    flags, cores = compaction(system, seconds), os.sched_getaffinity(0)
+    with cluster(system, program, flags) as nodes, ProcessPoolExecutor(len(cores) + 2) as pool:
         if system != "etcd":
             longest = max(metrics(node.port)[LOOP_MAX] for node in nodes)
             print(f"  longest iteration before the load: {1000 * longest:.0f} ms", file=sys.stderr)
@@ -121,7 +138,8 @@ def run(system: str, program: str, seconds: int, keys: int, rate: int) -> Json:
                            f"--keys={keys}", f"--rate={rate}", f"--duration={seconds}s",
                            f"--warmup={WARMUP_SECONDS}s", "--every=1s")
         begin = time.monotonic() + WARMUP_SECONDS
-        probes = [pool.submit(probe, core, begin, seconds) for core in cores]
+        probes = [pool.submit(probe_core, core, begin, seconds) for core in cores]
+        disk = pool.submit(probe_disk, begin, seconds)
         time.sleep(WARMUP_SECONDS)
         before = slow_iterations(system, nodes)
         time.sleep(seconds / 2)
@@ -132,8 +150,10 @@ def run(system: str, program: str, seconds: int, keys: int, rate: int) -> Json:
         work = background_work(system, nodes)
     print_worst("slowest puts", {int(x["from"]): x["latency"]["max_us"] / 1000 for x in parts})
     print_worst("host stalls", delays)
+    print_worst("disk stalls", disk.result())
     return {**result, **backup, **work, **slow, "system": system, "parts": parts,
-            "probe_ms": list(delays.values())}
+            "probe_ms": list(delays.values()),
+            "disk_ms": [disk.result().get(at, 0) for at in range(seconds)]}
 
 
 def measure(program: str, systems: Sequence[str], seconds: int, rate: str,
@@ -152,15 +172,18 @@ def render(results: Json) -> str:
     def latencies(run: Json, *quantiles: str) -> str:
         return " / ".join(number(run["latency"][f"{x}_us"] / 1000) for x in quantiles)
 
+    def stalls(by_second: Sequence[float]) -> str:
+        return f"{sum(ms > STALL_MS for ms in by_second)} / {max(by_second):.0f}"
+
     rows: dict[str, Callable[[Json], str]] = {
         "Puts/s offered": lambda x: counts(x, "rate"),
         "p50 / p99 ms": lambda x: latencies(x, "p50", "p99"),
         "p99.9 / max ms": lambda x: latencies(x, "p999", "max"),
         "Unsent / failed / unknown": lambda x: counts(x, "never_sent", "failed", "unknown"),
-        "Loop iterations over 33 / 66 ms": lambda x: counts(x, *LOOP_BUCKETS),
-        "Longest, including startup, ms": lambda x: counts(x, "loop_ms"),
-        f"Host stalls over {STALL_MS} ms / max ms":
-            lambda x: f"{sum(ms > STALL_MS for ms in x['probe_ms'])} / {max(x['probe_ms']):.0f}",
+        "Slow loop iterations": lambda x: counts(x, "slow_iterations"),
+        "Longest iteration, ms": lambda x: counts(x, "loop_ms"),
+        "CPU stalls / longest, ms": lambda x: stalls(x["probe_ms"]),
+        "Disk stalls / longest, ms": lambda x: stalls(x["disk_ms"]),
         "Checkpoints / runs merged": lambda x: counts(x, "checkpoints", "merged_runs"),
         "Revisions compacted": lambda x: counts(x, "compacted"),
         "Backup MiB / s": lambda x: f"{x['backup_bytes'] / 2**20:,.0f} / {x['backup_seconds']:.1f}",

@@ -41,8 +41,27 @@ Status BenchServers::start() {
   auto directory = ScratchDirectory::create("capstan-bench-");
   if (!directory) return std::unexpected(directory.error());
   directory_ = std::move(*directory);
-  if (system_.is_capstan()) return start_capstan();
-  return system_.store == BenchStore::kEtcd ? start_etcd() : start_redis();
+  Status started = system_.is_capstan()                 ? start_capstan()
+                   : system_.store == BenchStore::kEtcd ? start_etcd()
+                                                        : start_redis();
+  if (started && topology_.durability == Durability::kSync) await_preallocation();
+  return started;
+}
+
+// A new node preallocates its WAL, which would delay the syncs of the first load.
+void BenchServers::await_preallocation() {
+  constexpr Micros kStep = 150 * kMillisecond, kPatience = 10 * kSecond;
+  constexpr std::uint64_t kIdleBytes = std::uint64_t{1} << 20;
+  const auto written = [this] {
+    std::uint64_t sum = 0;
+    for (const NodeUsage& node : usage().value_or(std::vector<NodeUsage>()))
+      sum += node.written_bytes;
+    return sum;
+  };
+  for (Micros waited = 0; waited < kPatience; waited += kStep) {
+    const std::uint64_t before = written();
+    if (!loop_.sleep(kStep) || written() < before + kIdleBytes) return;
+  }
 }
 
 Status BenchServers::start_capstan() {

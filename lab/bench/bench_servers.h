@@ -49,6 +49,7 @@ class BenchServers {
   Status start_redis();
   template <class Started>
   Status await_cluster(std::unique_ptr<Started> cluster);
+  void await_preallocation();
   Status poll(const std::function<bool()>& ready);
 
   BenchLoop& loop_;
