@@ -34,6 +34,8 @@ file(CONFIGURE OUTPUT ${CTEST_RESOURCE_SPEC_FILE} CONTENT [[
 set(private_network sh ${root}/tools/private_network.sh)
 execute_process(COMMAND ${private_network} true RESULT_VARIABLE no_namespaces ERROR_QUIET)
 
+include(DeferredBuild.cmake)
+
 # capstan_suite(NAME LABELS label... [SECONDS n] [REALTIME slots] [EXIT_CODE] COMMAND argument...)
 #
 #   SECONDS    The usual duration. Long suites start first and get a longer timeout.
@@ -57,7 +59,7 @@ function(capstan_suite name)
   endif()
   math(EXPR timeout "240 + 10 * ${suite_SECONDS}")
   if(NOT suite_REALTIME)  # it may get no CPU time until the other pool has finished
-    math(EXPR timeout "${timeout} + 1200")
+    math(EXPR timeout "${timeout} + 3600")
   endif()
   if(CAPSTAN_SANITIZE)
     math(EXPR timeout "2 * ${timeout}")
@@ -68,16 +70,20 @@ function(capstan_suite name)
   set_tests_properties(${name} PROPERTIES LABELS "${suite_LABELS};${directory}" TIMEOUT ${timeout}
     COST ${suite_SECONDS} RESOURCE_GROUPS ${resources} SKIP_RETURN_CODE 77
     ENVIRONMENT NODE_PATH=${release_build}/npm/node_modules)
+  capstan_await_test_programs(${name} ${suite_COMMAND})
 endfunction()
 
 # ---- doctest programs: one suite for each source file
 
 # The usual duration in seconds of the slow files. They do not get the label `fast`.
 set(durations
-  app/as_etcd=60 app/auth_process=50 app/keyspaces_process=30 app/npm=35 app/python=40 app/redis=50
-  app/redis_sets=45 app/tls_process=25 core/storage/lmdb_space=20 lab/commands/compare_process=60
-  lab/commands/maelstrom=25 lab/run/virtual=15 model/mode_switch=15 planted/ap=20 sim/sim=70
-  sim/timed=100)
+  app/ap_users_process=20 app/as_etcd=60 app/auth_process=80 app/keyspace_clients_process=45
+  app/keyspaces_process=55 app/long_range_process=30 app/members_process=40 app/npm=90 app/python=50
+  app/redis=50 app/redis_sets=45 app/restore_process=20 app/tls_process=30 app/watch_process=20
+  core/storage/lmdb_space=20 lab/commands/compare_process=60 lab/commands/maelstrom=25
+  lab/run/virtual=15 model/mode_switch=15 planted/ap=20 sim/sim=40 sim/timed=40)
+# Files with long seeded loops. NAME runs a fifth of the iterations, and NAME_all runs all of them.
+set(sampled ap/replica/schedule lab/run/virtual net/door/door_mutation sim/sim sim/timed)
 # Files that run up to ten nodes under load.
 set(heavy lab/commands/compare_process)
 # Files that depend on the free disk space, which other nodes would change.
@@ -129,8 +135,12 @@ function(capstan_doctest_suite source)
   elseif(name IN_LIST exclusive)
     set(slots ${realtime_slots})
   endif()
-  capstan_suite(${name} LABELS ${labels} SECONDS ${seconds} REALTIME ${slots}
-    COMMAND ${command} --source-file=*tests/${source} --duration=true)
+  list(APPEND command --source-file=*tests/${source} --duration=true)
+  if(name IN_LIST sampled AND NOT CAPSTAN_SANITIZE)
+    capstan_suite(${name}_all LABELS long SECONDS 150 COMMAND ${command})
+    list(PREPEND command env CAPSTAN_SHARE=20)
+  endif()
+  capstan_suite(${name} LABELS ${labels} SECONDS ${seconds} REALTIME ${slots} COMMAND ${command})
 endfunction()
 
 file(GLOB_RECURSE sources RELATIVE ${CMAKE_CURRENT_SOURCE_DIR} CONFIGURE_DEPENDS *_test.cc)
@@ -210,24 +220,34 @@ endforeach()
 capstan_suite(apps/migration SECONDS 60 REALTIME 1
   COMMAND env CAPSTAN_TEST_ETCD_DIR=${release_build}/etcd35/usr/bin
     ${python} ${root}/tests/operations/migration_test.py ${program} --all)
+capstan_suite(apps/listeners SECONDS 60 REALTIME 1
+  COMMAND ${python} ${root}/tests/operations/listeners_test.py ${program} /etcd)
 
+# A script that samples its cases also gets the suite NAME_all, unless other suites run the rest.
+set(covered "/(extreme|listeners|redis_differential|upgrade)$")
 file(GLOB scripts RELATIVE ${CMAKE_CURRENT_SOURCE_DIR} CONFIGURE_DEPENDS operations/*_test.py)
 foreach(script IN LISTS scripts)
   string(REGEX REPLACE "_test\\.py$" "" name ${script})
-  capstan_script(${name} 60 COMMAND ${python} ${root}/tests/${script} ${program})
+  set(command ${python} ${root}/tests/${script} ${program})
+  set(seconds 60)
+  if(name MATCHES "/(deployed|lua|matrix|members|scripts|stores|upgrade|workloads)$")
+    set(seconds 100)
+  endif()
+  capstan_script(${name} ${seconds} COMMAND ${command})
+  set_property(DIRECTORY APPEND PROPERTY CMAKE_CONFIGURE_DEPENDS ${script})
+  file(STRINGS ${script} samples REGEX "sample=|options\\.all")
+  if(samples AND NOT name MATCHES ${covered})
+    capstan_suite(${name}_all LABELS integration long SECONDS 300 REALTIME ${realtime_slots}
+      COMMAND ${command} --all)
+  endif()
 endforeach()
 foreach(mode cp ap)
   capstan_suite(operations/extreme_${mode} LABELS integration long SECONDS 600
     REALTIME ${realtime_slots}
     COMMAND ${python} ${root}/tests/operations/extreme_test.py ${program} full/${mode})
 endforeach()
-foreach(name matrix lost_files disk_space ap_replica auth budget connections http network
-    permissions client figures workloads scripts replay bench lifecycle rollout orphans sentinel
-    stores streams)
-  capstan_suite(operations/${name}_all LABELS integration long SECONDS 300
-    REALTIME ${realtime_slots}
-    COMMAND ${python} ${root}/tests/operations/${name}_test.py ${program} --all)
-endforeach()
+capstan_suite(operations/upgrade_versions LABELS integration long SECONDS 120 REALTIME 2
+  COMMAND ${python} ${root}/tests/operations/upgrade_test.py ${program} from_version_)
 foreach(mode cp ap)
   capstan_suite(operations/redis_differential_${mode} LABELS integration long SECONDS 300 REALTIME 2
     COMMAND ${python} ${root}/tests/operations/redis_differential_test.py ${program} long/${mode})

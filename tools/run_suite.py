@@ -67,7 +67,9 @@ def main() -> int:
     if problems:
         counts.failed = max(counts.failed, 1)
 
-    summary = "".join(f"\nFAILED: {problem}" for problem in problems) + f"\n{counts}\n"
+    times = os.times()  # covers the descendants that their parents waited for
+    summary = f"\nCPU time of the suite: {times.children_user + times.children_system:.1f} s"
+    summary += "".join(f"\nFAILED: {problem}" for problem in problems) + f"\n{counts}\n"
     with log.open("a") as file:
         file.write(summary)
     sys.stdout.write("\n".join(output.splitlines()[-150:]) + summary)

@@ -2,8 +2,8 @@
 
 tiers:
   fast         quick unit tests and simulations
-  functional   every functional suite (the default)
-  long         long simulations
+  functional   every functional suite, with samples of large loops and matrices (the default)
+  long         long simulations, and the sampled suites in full
   bugs         mutants, which the simulator must detect
   address-unit unit tests and a short simulation under ASan and UBSan
   address      address-unit, and integration tests against instrumented nodes
@@ -19,6 +19,7 @@ Arguments after -- go to CTest, for example: ./run test -- -R '^cp/'
 
 import argparse
 import os
+import shlex
 import subprocess
 import sys
 import time
@@ -26,7 +27,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from xml.etree import ElementTree
 
-from suite_result import Counts, last_counts, skip_reasons
+from suite_result import SKIP_EXIT_CODE, Counts, cpu_seconds, last_counts, skip_reasons
 
 ROOT = Path(__file__).resolve().parent.parent
 
@@ -36,6 +37,10 @@ class Build:
     preset: str
     directory: str
     targets: str
+
+    def command(self) -> list[str]:
+        return ["sh", str(ROOT / "tools/build.sh"), self.preset, self.directory,
+                *self.targets.split()]
 
 
 def optimised(targets: str) -> Build:
@@ -54,7 +59,7 @@ DRIVERS = optimised("capstan app_tests lab_tests")
 TIERS = {
     "fast": [optimised("all")],
     "functional": [optimised("all")],
-    "long": [optimised("capstan sim ap_schedules")],
+    "long": [optimised("all")],
     "bugs": [optimised("mutants")],
     "deploy": [optimised("capstan")],
     "apps": [optimised("capstan")],
@@ -63,6 +68,8 @@ TIERS = {
     "thread": [DRIVERS, Build("thread", "build-tsan", "capstan core_tests net_tests")],
     "fuzz": [address("fuzzers")],
 }
+# These targets suffice to start a whole tier. tests/DeferredBuild.cmake builds the others.
+EARLY_BUILDS = {"functional": optimised("capstan lossy_disk")}
 GROUPS = {
     "release": ["functional", "long", "bugs"],
     "address": ["address-unit", "address-integration"],
@@ -71,11 +78,25 @@ GROUPS = {
 
 
 def add_up(report: Path, logs: Path) -> tuple[Counts, list[str]]:
-    """Returns the total of a CTest run, and one line for each failed or skipped suite."""
+    """Returns the total of a CTest run, and one line for each failed or skipped suite.
+
+    Also writes the CPU and wall time of each suite to a .times file beside the report.
+    """
     total = Counts()
     notes = []
+    not_run = []
+    costs = []
     for suite in ElementTree.parse(report).iter("testcase"):
         name = suite.attrib["name"]
+        if name == "build":
+            if suite.get("status") != "run":
+                total.failed += 1
+                notes.append("FAILED   the build of the test programs")
+            continue
+        skipped = suite.find(f"skipped[@message='SKIP_RETURN_CODE={SKIP_EXIT_CODE}']") is not None
+        if suite.get("status") not in ("run", "fail") and not skipped:
+            not_run.append(name)  # its log may be from an earlier run
+            continue
         log = logs / f"{name}.log"
         output = log.read_text(errors="replace") if log.exists() else ""
         counts = last_counts(output) or Counts()
@@ -84,6 +105,12 @@ def add_up(report: Path, logs: Path) -> tuple[Counts, list[str]]:
             notes.append(f"FAILED   {name}: see {log}")
         notes += [f"skipped  {name}: {reason}" for reason in skip_reasons(output)]
         total += counts
+        costs.append((cpu_seconds(output), float(suite.attrib["time"]), name))
+    if not_run:
+        total.failed += len(not_run)
+        notes.append(f"FAILED   {len(not_run)} of the suites did not run, such as {not_run[0]}")
+    report.with_suffix(".times").write_text("  CPU s  wall s  suite\n" + "".join(
+        f"{cpu:7.1f} {wall:7.1f}  {name}\n" for cpu, wall, name in sorted(costs, reverse=True)))
     return total, notes
 
 
@@ -91,19 +118,25 @@ def run_tier(tier: str, ctest_arguments: list[str]) -> tuple[Counts, list[str]]:
     has_packages = (ROOT / f"tools/packages/{tier}.txt").exists()
     if has_packages and subprocess.call(["sh", "tools/packages.sh", tier], cwd=ROOT) != 0:
         return Counts(failed=1), [f"FAILED   the installation of tools/packages/{tier}.txt"]
-    for build in TIERS[tier]:
-        command = ["sh", "tools/build.sh", build.preset, build.directory, *build.targets.split()]
-        if subprocess.call(command, cwd=ROOT) != 0:
+    builds, deferred = TIERS[tier], ""
+    if tier in EARLY_BUILDS and not ctest_arguments:
+        deferred = " && ".join(shlex.join(build.command()) for build in builds)
+        builds = [EARLY_BUILDS[tier]]
+    for build in builds:
+        if subprocess.call(build.command(), cwd=ROOT) != 0:
             return Counts(failed=1), [f"FAILED   the build in {build.directory}/"]
     logs = ROOT / TIERS[tier][-1].directory / "test-logs"
     logs.mkdir(exist_ok=True)
     report = logs / f"{tier}.xml"
     report.unlink(missing_ok=True)
     exit_code = subprocess.call(
-        ["ctest", "--preset", tier, "--output-junit", str(report), *ctest_arguments], cwd=ROOT)
+        ["ctest", "--preset", tier, "--output-junit", str(report), *ctest_arguments], cwd=ROOT,
+        env=os.environ | {"CAPSTAN_DEFERRED_BUILD": deferred})
     counts, notes = add_up(report, logs) if report.exists() else (Counts(), [])
     if exit_code != 0 and not counts.failed:
         return counts + Counts(failed=1), [*notes, f"FAILED   ctest exited with code {exit_code}"]
+    if counts == Counts():
+        return Counts(failed=1), ["FAILED   no suite ran"]
     return counts, notes
 
 

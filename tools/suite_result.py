@@ -6,6 +6,7 @@ from dataclasses import dataclass
 SKIP_EXIT_CODE = 77
 
 COUNTS_LINE = re.compile(r"^(\d+) passed, (\d+) failed(?:, (\d+) skipped)?$", re.MULTILINE)
+CPU_LINE = re.compile(r"^CPU time of the suite: ([\d.]+) s$", re.MULTILINE)
 SKIP_LINE = re.compile(r"^skipped: (.+)$", re.MULTILINE | re.IGNORECASE)
 
 
@@ -26,6 +27,11 @@ class Counts:
 def last_counts(output: str) -> Counts | None:
     lines = COUNTS_LINE.findall(output)
     return Counts(*(int(number or 0) for number in lines[-1])) if lines else None
+
+
+def cpu_seconds(output: str) -> float:
+    lines = CPU_LINE.findall(output)
+    return float(lines[-1]) if lines else 0.0
 
 
 def skip_reasons(output: str) -> list[str]:

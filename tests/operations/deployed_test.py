@@ -46,7 +46,7 @@ def assert_untouched(cluster):
         assert_equal(node.redis("GET", "mine"), "kept")
 
 
-@cluster_case(MODES, auth=True)
+@cluster_case(MODES, auth=True, sample=lambda mode: mode == "cp")
 def a_run_leaves_nothing_behind(cluster, _mode):
     run = Compare("--workload=w.lua", *prepare(cluster), "--lab", "--levels=cp,ap-quorum,ap-local",
                   files=SCRIPT)
@@ -75,7 +75,7 @@ def the_users_commands_inject_the_fault(cluster):
     assert_untouched(cluster)
 
 
-@cluster_case(MODES)
+@cluster_case(MODES, sample=lambda mode: mode == "ap")
 def an_interrupt_heals_and_removes_the_keyspace(cluster, _mode):
     with tempfile.TemporaryDirectory() as out:
         with open(f"{out}/w.lua", "w") as file:

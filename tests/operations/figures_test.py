@@ -99,7 +99,7 @@ def paused_node_serves_nothing():
     assert text.count("did not accept") == 2, text  # both modes, with the same denominator
 
 
-@case([40, 80, 200, 500])
+@case([40, 80, 200, 500], sample=lambda rtt: rtt in (80, 500))
 def one_election_suffices_on_slow_links(rtt):
     """After the timeout, the pre-vote, the vote and the first two commits take a round trip each.
 

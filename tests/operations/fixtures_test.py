@@ -55,7 +55,8 @@ def each_node_has_its_ap_data_without_peers(cluster, mode, release):
         node.kill()
 
 
-@cluster_case(MODES, RELEASES, ["n1", "n3"], all_placements=True, size=1, start=False)
+@cluster_case(MODES, RELEASES, ["n1", "n3"], all_placements=True, size=1, start=False,
+              sample=lambda _, release, name: (release is V0_1) == (name == "n1"))
 def one_directory_restores(cluster, mode, release, name):
     model = unpack(release, mode, cluster)
     node = cluster.nodes[0]

@@ -58,7 +58,8 @@ def check(node, placement, changes):
     eventually_equal(lambda: node.status(placement)["keys"], len(kept))
 
 
-@cluster_case([DEFAULT_CP, DEFAULT_AP, AP_IN_CP], size=1, flags=FLAGS)
+@cluster_case([DEFAULT_CP, DEFAULT_AP, AP_IN_CP], size=1, flags=FLAGS,
+              sample=lambda placement: placement != DEFAULT_AP)
 def runs_survive_a_crash_a_backup_and_a_join(cluster, placement):
     [node] = cluster.nodes
     fill(node, placement)

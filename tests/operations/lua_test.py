@@ -199,7 +199,8 @@ def ap_scripts_write_only_after_the_keyspace_opts_in(cluster, placement):
     assert_error(evaluate(n1, SET, [key], key), "--scripts=write")
 
 
-@cluster_case(PLACEMENTS, all_placements=True, size=1, auth=True)
+@cluster_case(PLACEMENTS, all_placements=True, size=1, auth=True,
+              sample=lambda placement: placement in (DEFAULT_CP, AP_IN_CP, CP_IN_AP))
 def a_script_keeps_to_its_keyspace_and_its_permissions(cluster, placement):
     node, prefix = cluster.nodes[0], placement.prefix
     allow_writes(cluster, placement)

@@ -53,7 +53,8 @@ def assert_exits_as_removed(node):
     assert any(node.data.glob("wal/*.wal")), "the data directory is kept"
 
 
-@cluster_case(AP_KEYSPACES, ["at_peer", "at_itself"])
+@cluster_case(AP_KEYSPACES, ["at_peer", "at_itself"],
+              sample=lambda placement, at: (placement.cluster_mode == "cp") == (at == "at_peer"))
 def removal_after_a_partition_keeps_all_writes(cluster, placement, where):
     n1, n2, n3 = cluster.nodes
     cluster.partition(n3)
@@ -133,7 +134,7 @@ def node_removed_while_down_exits(cluster, mode):
     assert_exits_as_removed(n3)
 
 
-@cluster_case(MODES, all_placements=True)
+@cluster_case(MODES, all_placements=True, sample=lambda mode: mode == "ap")
 def current_list_works_after_a_replacement(cluster, mode):
     n1, n2, n3 = cluster.nodes
     keys = assert_replicates(cluster, "before")
@@ -219,7 +220,7 @@ def misconfigured_node_stops_only_itself(cluster, mistake):
     assert_equal(n2.redis("GET", "alone"), "v")
 
 
-@cluster_case(MODES, all_placements=True)
+@cluster_case(MODES, all_placements=True, sample=lambda mode: mode == "cp")
 def one_address_changes(cluster, mode):
     n1, n2, n3 = cluster.nodes
     cluster.move(n1)
@@ -234,7 +235,7 @@ def one_address_changes(cluster, mode):
     assert_replicates(cluster, "restarted")
 
 
-@cluster_case(MODES, all_placements=True)
+@cluster_case(MODES, all_placements=True, sample=lambda mode: mode == "ap")
 def all_addresses_change(cluster, mode):
     keys = assert_replicates(cluster, "first")
     for step in ("before_checkpoint", "after_checkpoint", "rotated"):

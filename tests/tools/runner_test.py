@@ -1,6 +1,8 @@
 """The test runner must never report a failed, skipped or empty suite as passed."""
 
+import json
 import os
+import shutil
 import subprocess
 import sys
 import tempfile
@@ -74,6 +76,66 @@ class RunnerTest(unittest.TestCase):
         total, notes = add_up(self.directory / "report.xml", self.directory)
         self.assertEqual(str(total), "5 passed, 1 failed, 2 skipped")
         self.assertIn("hangs", notes[0])
+
+
+class DriverTest(unittest.TestCase):
+    """Runs the drivers in a project with one early suite and one that needs a test program."""
+
+    def setUp(self):
+        self.root = Path(self.enterContext(tempfile.TemporaryDirectory(prefix="a b")))
+        shutil.copytree(TOOLS, self.root / "tools")
+        shutil.copytree(TOOLS.parent / ".ci", self.root / ".ci")
+        (self.root / "CMakePresets.json").write_text(json.dumps({
+            "version": 6,
+            "configurePresets": [{"name": "p", "binaryDir": "build", "generator": "Ninja"}],
+            "testPresets": [{"name": "functional", "configurePreset": "p",
+                             "execution": {"jobs": 4}}]}))
+        (self.root / "CMakeLists.txt").write_text(f"""
+            cmake_minimum_required(VERSION 3.25)
+            project(p NONE)
+            enable_testing()
+            include("{TOOLS.parent}/tests/DeferredBuild.cmake")
+            function(suite name target)
+              add_test(NAME ${{name}} COMMAND "{sys.executable}" -B ../tools/run_suite.py
+                --name=${{name}} --logs=test-logs --exit-code -- ${{ARGN}})
+              capstan_await_test_programs(${{name}} $<TARGET_FILE:${{target}}>)
+            endfunction()
+            suite(early capstan touch started)
+            suite(late unit_tests test -e built)""")
+        subprocess.run(["cmake", "--preset=p"], cwd=self.root, check=True, capture_output=True)
+
+    def run_tests(self, build_all, *arguments, build_early="true"):
+        (self.root / "tools/build.sh").write_text(
+            f'cd "{self.root}/build"; if [ "$3" = all ]; then {build_all}; else {build_early}; fi')
+        result = subprocess.run([sys.executable, "-B", "tools/run_tests.py", *arguments],
+                                cwd=self.root, capture_output=True, text=True)
+        return result.returncode, result.stdout.splitlines()[-1]
+
+    def test_only_suites_with_a_test_program_wait_for_the_build(self):
+        self.assertEqual(self.run_tests("until [ -e started ]; do sleep 0.1; done; touch built"),
+                         (0, "2 passed, 0 failed, 0 skipped"))
+        times = (self.root / "build/test-logs/functional.times").read_text().splitlines()
+        self.assertCountEqual([line.split()[2] for line in times[1:]], ["early", "late"])
+
+    def test_failed_build_fails_despite_old_programs_and_logs(self):
+        self.assertEqual(self.run_tests("touch built")[0], 0)
+        self.assertEqual(self.run_tests("false"), (1, "1 passed, 2 failed, 0 skipped"))
+        nothing_ran = (1, "0 passed, 1 failed, 0 skipped")
+        self.assertEqual(self.run_tests("true", build_early="false"), nothing_ran)
+        self.assertEqual(self.run_tests("false", "--", "-R", "early"), nothing_ran)
+
+    def test_the_build_alone_is_no_success(self):
+        self.assertEqual(self.run_tests("true", "--", "-R", "build")[0], 1)
+
+    def test_ci_fails_if_any_step_fails(self):
+        (self.root / "tools/packages.sh").write_text("")
+        for failing in ("test", "lint", "test address-unit", None):
+            with self.subTest(failing):
+                (self.root / "run").write_text(f'#!/bin/sh\necho "$*"; [ "$*" != "{failing}" ]')
+                (self.root / "run").chmod(0o755)
+                result = subprocess.run(["bash", self.root / ".ci/run"], capture_output=True)
+                self.assertEqual(result.returncode, 1 if failing else 0)
+                self.assertIn(b"test\nlint\n", result.stdout)
 
 
 if __name__ == "__main__":
