@@ -119,6 +119,11 @@ bool Checkpointer::has_room() const {
   return !*running_ || !table_.freezing() || schedule_.has_room(table_.bytes(), now_.monotonic);
 }
 
+// prepare() begins a checkpoint every second while space is short, if the last one has ended.
+bool Checkpointer::waits_for_space() const {
+  return !disk_.writes_allowed() && now_.monotonic - began_at_ >= 2 * kSecond;
+}
+
 void Checkpointer::sample_size() {
   if (config_.quota_bytes != 0) base_bytes_ = base_.bytes_live();
 }

@@ -47,6 +47,8 @@ class Checkpointer {
 
   // False while the memtable grows faster than the running checkpoint can drain it.
   bool has_room() const;
+  // Whether the disk is short of space, and the next checkpoint is overdue.
+  bool waits_for_space() const;
   void sample_size();
   bool over_quota() const;
 

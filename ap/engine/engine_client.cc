@@ -9,6 +9,7 @@
 #include "ap/engine/engine_state.h"
 #include "ap/engine/exported_rows.h"
 #include "ap/engine/left_out.h"
+#include "ap/engine/mutants.h"
 #include "ap/engine/scan_page.h"
 #include "ap/wire/packed.h"
 #include "core/api/reply_gate.h"
@@ -271,12 +272,33 @@ bool Engine::State::must_wait(const Request& request) {
   if (access.holds_requests() && !request.caller.node_itself && !access.member_refusal(false)) {
     return true;
   }
-  if (replica.is_publishing() && !access.refusal(false) && reads_staged_rows(request.body)) {
-    return true;
-  }
+  if (awaits_merge(request)) return true;
   return reclaimer.may_have_work() && is_write(request.body) && !access.refusal(true) &&
          !write_refusal(request.body) && !disk_refusal(request.body) &&
          !requests.prepare(request.body);
+}
+
+// A write reads no row if the disk refuses it, or if it repeats an applied request.
+bool Engine::State::awaits_merge(const Request& request) {
+  if (!replica.is_publishing() || access.refusal(false)) return false;
+  const RequestBody& body = request.body;
+  const bool is_decided = is_write(body) && is_done_once(body) &&
+                          (disk_refusal(body) || request_ids.find(request.request_id));
+  return (!is_decided || mutants::refused_write_merges) && reads_staged_rows(body);
+}
+
+// A merge that has filled the memtable needs a checkpoint. The old rows cannot be served meanwhile,
+// because clients may have seen other rows of the same sync.
+std::optional<Refusal> Engine::State::merge_refusal(const Request& request) {
+  const bool is_full = checkpointer.waits_for_space();
+  if (!is_full && !wal.pressure().stalled()) return std::nullopt;
+  // awaits_merge() claims the memtable's reserve, so it must precede can_publish().
+  if (!awaits_merge(request) || replica.can_publish()) return std::nullopt;
+  return Refusal{is_full ? Reason::kNoSpace : Reason::kOverloaded,
+                 "refused: the disk of " + config.name +
+                     (is_full ? " is full" : " is not responding") +
+                     ", so the node cannot merge the writes of a peer that this request needs. "
+                     "Not applied. Use another node."};
 }
 
 // Permissions come first: a write can depend on a revocation that preceded it.
@@ -307,6 +329,7 @@ void Engine::State::retry_held() {
     std::optional<Refusal> why = access.denied(request.caller, request.body, clock.now());
     const std::expected<bool, Refusal> is_ready = levels.is_ready(request, one.barrier);
     if (!why && !is_ready) why = is_ready.error();
+    if (!why && !mutants::stopped_merge_awaited) why = merge_refusal(request);
     if (!why && clock.now().monotonic >= one.deadline) {
       why = access.refusal(false).value_or(Refusal{
           Reason::kOverloaded, std::string("refused: the request waited too long for ") +

@@ -7,6 +7,8 @@
 
 #include "ap/engine/engine_state.h"
 #include "ap/engine/left_out.h"
+#include "ap/engine/mutants.h"
+#include "ap/engine/removal_markers.h"
 #include "ap/replica/moment.h"
 #include "core/util/trace.h"
 #include "datatypes/counter_text.h"
@@ -59,7 +61,19 @@ void delete_observed(Replica& replica, const std::string& name, const Cell& cell
   live.counter.drop([](const CounterSlot& slot) { return !slot.live(); });
   replica.remove_part(name, cell, live, false);
   if (cell.siblings.live()) replica.assign(name, std::nullopt);
-  replica.cut_if_large();
+}
+
+// A marker stays for a later pass while it has additions. A removal that missed the cutover has
+// defeated nothing, because the addition is in the new keyspace.
+void evict_row(Replica& replica, const Table& table, const std::string& name, const Cell& cell,
+               const VersionVector& taken_along) {
+  if (marks_additions(table, name) && !mutants::marker_evicted_first) return;
+  for (const Dot& removal : defeating_removals(table, name)) {
+    if (taken_along.covers(removal) || is_remnant(replica, removal)) {
+      return replica.discard_additions(name, removal);
+    }
+  }
+  delete_observed(replica, name, cell);
 }
 
 }  // namespace
@@ -90,8 +104,9 @@ bool Engine::evict_rows(const StoredRows& rows, const VersionVector& taken_along
   }
   if (!deletes || !s.replica.books().has_stored_misrouted(s.base)) return false;
   for (const auto& [name, cell] : rows) {
-    if (s.table.get(Space::kCell, name) == cell)
-      delete_observed(s.replica, name, decode_cell(cell));
+    if (s.table.get(Space::kCell, name) != cell) continue;
+    evict_row(s.replica, s.table, name, decode_cell(cell), taken_along);
+    s.replica.cut_if_large();
   }
   return true;
 }

@@ -97,6 +97,8 @@ struct Engine::State {
   // ---- engine_client.cc
   class Submission;
   bool must_wait(const Request& request);
+  bool awaits_merge(const Request& request);
+  std::optional<Refusal> merge_refusal(const Request& request);
   bool reads_staged_rows(const RequestBody& body);
   void schedule_retry();
   void retry_held();

@@ -19,6 +19,11 @@ CAPSTAN_ENGINE_MUTANT(batch_answered_early);  // its writes are acknowledged bef
 CAPSTAN_ENGINE_MUTANT(late_removal_ignored);  // a switch keeps an addition that it has copied
 CAPSTAN_ENGINE_MUTANT(watches_wait_for_job);  // no watch stream is woken during a long command
 CAPSTAN_ENGINE_MUTANT(page_ends_early);       // deleted keys count toward the end of a SCAN page
+CAPSTAN_ENGINE_MUTANT(marker_evicted_first);  // a switch deletes a marker before its additions
+
+// A full or hung disk
+CAPSTAN_ENGINE_MUTANT(stopped_merge_awaited);  // a request waits for a merge that cannot continue
+CAPSTAN_ENGINE_MUTANT(refused_write_merges);   // a write waits for a merge before it is refused
 
 // Consistency levels
 CAPSTAN_ENGINE_MUTANT(quorum_write_unconfirmed);   // a vote confirms a write that it does not cover

@@ -4,6 +4,9 @@
 // member may hold more such additions. The Raft log therefore keeps outlines of the markers
 // (ap/engine/left_out.h), and the member reports a defeated addition as a conflicting orphan.
 //
+// A store that outlives the switch logs the defeated additions when it evicts them. It evicts each
+// marker after the additions that the marker applies to.
+//
 // An outline can outlast its marker. That keeps an orphan listed, and never merges a defeated one.
 #pragma once
 
@@ -11,6 +14,7 @@
 #include <optional>
 #include <string>
 #include <utility>
+#include <vector>
 
 #include "ap/replica/cell.h"
 #include "core/storage/table.h"
@@ -21,6 +25,12 @@ bool is_removal_marker(ByteView name);
 
 // Whether `name` is an addition that loses to a marker in `rows`.
 bool is_defeated(const Table& rows, ByteView name);
+
+// The clears and removals that `name` loses to. The conflict log names the first as the winner.
+std::vector<Dot> defeating_removals(const Table& rows, ByteView name);
+
+// Whether `name` is a marker whose element or set has a live addition.
+bool marks_additions(const Table& rows, ByteView name);
 
 // The name and value of a marker's outline. The value is the cell of a removal marker. The clear
 // markers of a set share one outline, which lists their IDs.

@@ -83,6 +83,11 @@ TEST_CASE("cluster mutants: a removal wins across a switch") {
                          [] { return removals_cross_switch(true); });
 }
 
+TEST_CASE("cluster mutants: a switch logs the additions that lose") {
+  check_scenario_catches(ap::mutants::marker_evicted_first,
+                         [] { return additions_lose_during_switch(""); });
+}
+
 TEST_CASE("cluster mutants: no read returns an expired orphan") {
   cp::Mutants::set(static_cast<int>(cp::Mutant::kExpiredOrphanRead));
   CHECK(expired_orphan_is_merged(false) != "");
@@ -96,6 +101,12 @@ TEST_CASE("cluster mutants: a detected rollback ends AP writes at once") {
 
 TEST_CASE("cluster mutants: a sync continues only while the server has its tombstones") {
   check_scenario_catches(ap::mutants::stage_outlives_tombstone, staged_keys_were_deleted);
+}
+
+TEST_CASE("cluster mutants: no request waits for a merge that the disk has stopped") {
+  const auto scenario = [] { return disk_stops_merge(Volume::Fill::kCheckpointsWait); };
+  check_scenario_catches(ap::mutants::stopped_merge_awaited, scenario);
+  check_scenario_catches(ap::mutants::refused_write_merges, scenario);
 }
 
 TEST_CASE("cluster mutants: SCAN and backups wait for their part of a sync") {

@@ -7,6 +7,7 @@
 #include <array>
 #include <cstddef>
 #include <memory>
+#include <optional>
 #include <string>
 #include <utility>
 #include <variant>
@@ -146,6 +147,71 @@ inline std::string backup_during_merge() {
   const auto piece = stream->next();
   REQUIRE(piece);
   return *piece ? "" : piece->error().detail;
+}
+
+// Node 1 has begun to merge a sync that exceeds its memtable and the reserve for requests.
+struct LargeMerge : QuietCluster {
+  static constexpr int kKeys = 400;
+
+  LargeMerge() : QuietCluster(Mode::kAp, 2, large_segments()) {
+    cluster.net->drop = [](int, int, const node::PeerMessage& message) {
+      return carries_ap_writes(message);
+    };
+    for (int i = 0; i < kKeys; ++i) {
+      REQUIRE(insist(0, PutRequest{.key = scenario_key(i), .value = std::string(60'000, 'v')}));
+    }
+    cluster.wait(kSecond);
+    cluster.net->drop = nullptr;
+    REQUIRE(cluster.within(kPatience, [&] { return replica().fingerprint().ahead_hash != 0; }));
+  }
+  static Options large_segments() {
+    Options options;
+    options.segment_bytes = std::size_t{4} << 20;
+    return options;
+  }
+  const ap::Engine& replica() { return *cluster.node(1).machine()->ap_engine(); }
+  Volume& volume() { return cluster.node(1).volume(); }
+  std::optional<Reply> count_keys(Micros patience) {
+    return cluster.ask(1, RangeRequest{.range = {"k", "l"}, .count_only = true}, patience);
+  }
+};
+
+// The disk fills up during a merge. With Fill::kNone, it hangs instead.
+inline std::string disk_stops_merge(Volume::Fill fill) {
+  constexpr Micros kAtOnce = 100 * kMillisecond;
+  const bool hangs = fill == Volume::Fill::kNone;
+  const auto is_refused = [&](const std::optional<Reply>& reply) {
+    return reply && reply->outcome == Outcome::kFailed &&
+           reply->reason == (hangs ? Reason::kOverloaded : Reason::kNoSpace);
+  };
+  LargeMerge world;
+  world.volume() = {fill, hangs ? world.cluster.world.now() + QuietCluster::kPatience : 0};
+  if (!is_refused(world.count_keys((hangs ? 6 : 3) * kSecond))) return "a range is not refused";
+
+  const auto merged = world.replica().keys();
+  for (int i = 0; i < LargeMerge::kKeys; ++i) {
+    const PutRequest put{.key = scenario_key(i), .value = "v"};
+    if (!is_refused(world.cluster.ask(1, put, kAtOnce))) return "a write is not refused";
+  }
+  if (world.replica().keys() != merged) return "refused writes use up the reserve";
+
+  int served = 0;
+  for (int i = 0; i < LargeMerge::kKeys; ++i) {
+    const auto reply = world.cluster.ask(1, RangeRequest{.range = {scenario_key(i), ""}}, kAtOnce);
+    if (is_refused(reply)) continue;
+    if (!reply || reply->outcome != Outcome::kOk) return "a read is neither served nor refused";
+    if (std::get<RangeResult>(reply->body).count != 1) return "a read misses the sync";
+    ++served;
+  }
+  if (std::cmp_less_equal(served, merged)) return "reads do not use the reserve";
+  if (served == LargeMerge::kKeys) return "the memtable has no limit";
+  const auto other = world.cluster.ask(1, RangeRequest{.range = {"other", ""}}, kAtOnce);
+  if (!other || other->outcome != Outcome::kOk) return "an unchanged key is not served";
+
+  world.volume() = {};
+  const auto is_merged = [&] { return world.replica().keys() == LargeMerge::kKeys; };
+  return world.cluster.within(QuietCluster::kPatience, is_merged) ? ""
+                                                                  : "the merge does not resume";
 }
 
 // An empty replica stages half a sync from an old copy. It then syncs from a member that has

@@ -15,6 +15,18 @@ TEST_CASE("ap: the loss of the only copy raises the alarm") { CHECK(only_copy_is
 
 TEST_CASE("ap: a SCAN page waits only for its own keys") { CHECK(scan_page_during_merge() == ""); }
 
+TEST_CASE("ap: no request waits for a merge that the disk has stopped") {
+  CHECK(disk_stops_merge(Volume::Fill::kCheckpointsWait) == "");
+  CHECK(disk_stops_merge(Volume::Fill::kWalWaits) == "");
+  CHECK(disk_stops_merge(Volume::Fill::kNone) == "");
+}
+
+TEST_CASE("ap: a merge serves every read while checkpoints fit on a nearly full disk") {
+  LargeMerge world;
+  world.volume().fill = Volume::Fill::kBelowReserve;
+  CHECK(world.count_keys(QuietCluster::kPatience).value().outcome == Outcome::kOk);
+}
+
 TEST_CASE("ap: a backup outlasts a long merge") { CHECK(backup_during_merge() == ""); }
 
 TEST_CASE("ap: an interrupted sync does not restore deleted keys") {

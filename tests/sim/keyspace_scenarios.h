@@ -317,6 +317,53 @@ inline std::string removals_cross_switch(bool excludes) {
   return world.log(leader)->mvcc().moments().any() ? "a marker has reached CP mode" : "";
 }
 
+// Additions lose to a removal and a clear while their keys leave the founding AP group, which keeps
+// its conflict log. An empty prefix switches the default keyspace. The cleared set needs two
+// batches.
+inline std::string additions_lose_during_switch(const std::string& prefix) {
+  using enum KeyspaceRequest::Action;
+  QuietCluster world(Mode::kAp);
+  REQUIRE(world.insist(0, QuietCluster::change(kCreate, "other/", Mode::kCp)));
+  REQUIRE(world.reaches_mode(0, "other/", Mode::kCp));
+  world.cluster.wait(2 * kSecond);
+  world.cluster.net->drop = [&](int, int to, const node::PeerMessage& message) {
+    const KeyspaceRule& rule = world.cluster.node(to).machine()->rules().of("k/");
+    return QuietCluster::carries_ap_writes(message) && rule.mode == Mode::kAp && !rule.fenced;
+  };
+  std::vector<std::string> add_many{"rw.add", "k/t"};
+  std::multiset<std::string> expected{"removed"};
+  for (int i = 0; i < 1100; ++i) expected.insert(add_many.emplace_back(std::to_string(i)));
+  REQUIRE(world.insist(1, redis_command(add_many)));
+  REQUIRE(world.insist(1, redis_command({"rw.add", "k/s", "kept", "removed"})));
+  REQUIRE(world.insist(2, redis_command({"rw.rem", "k/s", "removed"})));
+  REQUIRE(world.insist(2, redis_command({"rw.clear", "k/t"})));
+  REQUIRE(world.insist(2, redis_command({"rw.add", "k/t", "later"})));
+  const auto action = prefix.empty() ? kSwitch : kCreate;
+  REQUIRE(world.insist(0, QuietCluster::change(action, prefix, Mode::kCp)));
+  REQUIRE(world.reaches_mode(0, prefix, Mode::kCp));
+  world.cluster.net->drop = nullptr;
+  world.cluster.wait(6 * kSecond);
+
+  for (int node = 0; node < 3; ++node) {
+    world.cluster.node(node).crash(false);
+    world.cluster.node(node).start();
+    REQUIRE(world.becomes_ready(node));
+    const std::optional<Reply> reply = world.insist(node, ConflictsRequest{.limit = 2000});
+    REQUIRE(reply);
+    std::multiset<std::string> logged;
+    for (const Conflict& lost : std::get<ConflictsResult>(reply->body).conflicts) {
+      if (lost.rule != "remove-wins" || !lost.loser_id.starts_with("n2:") ||
+          !lost.winner_id.starts_with("n3:") || !lost.winner_deletes) {
+        return "the entry of " + lost.loser_id + " is wrong";
+      }
+      logged.insert(lost.loser_value);
+    }
+    if (logged != expected) return std::to_string(logged.size()) + " additions are logged";
+    if (world.cluster.node(node).machine()->groups().gossip()->expires()) return "a marker remains";
+  }
+  return "";
+}
+
 // An orphan expires between its report and its merge. Every member is read during the merge.
 inline std::string expired_orphan_is_merged(bool serializable) {
   using enum KeyspaceRequest::Action;

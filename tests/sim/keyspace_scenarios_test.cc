@@ -59,6 +59,11 @@ TEST_CASE("keyspaces: a removal wins over a concurrent addition across a switch"
   CHECK(removals_cross_switch(true) == "");
 }
 
+TEST_CASE("keyspaces: every member logs the additions that lose during a switch") {
+  CHECK(additions_lose_during_switch("") == "");
+  CHECK(additions_lose_during_switch("k/") == "");
+}
+
 TEST_CASE("keyspaces: no read returns an orphan that expired before its merge") {
   CHECK(expired_orphan_is_merged(false) == "");
   CHECK(expired_orphan_is_merged(true) == "");

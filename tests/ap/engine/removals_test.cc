@@ -73,6 +73,27 @@ TEST_CASE("removals: every node logs the addition that lost, also after a restar
   }
 }
 
+TEST_CASE("removals: an eviction logs no loss to a removal that missed the cutover") {
+  EngineWorld world(3);
+  world.cut({{0}, {1}, {2}});
+  world.run_data(0, {"rw.add", "s", "early", "late"});
+  world.run_data(1, {"rw.rem", "s", "early"});
+  const VersionVector cutover = joined(world.engine(0).vector(), world.engine(1).vector());
+  world.run_data(1, {"rw.rem", "s", "late"});
+  world.cut({{0, 1}, {2}});
+  world.run(2 * kSecondTicks);
+  REQUIRE(members_of(world, 0).empty());
+  Engine::StoredRows rows;
+  world.engine(0).rows().scan(Space::kCell, {}, {}, [&](ByteView name, ByteView cell) {
+    rows.emplace_back(name, cell);
+    return true;
+  });
+  REQUIRE(world.engine(0).evict_rows(rows, cutover, {}, true));
+  const auto log = std::get<ConflictsResult>(world.get(0, ConflictsRequest{}).body);
+  REQUIRE(log.conflicts.size() == 1);
+  CHECK(log.conflicts.front().loser_value == "early");
+}
+
 TEST_CASE("removals: what comes after has the last word, on either side") {
   EngineWorld world(2);
   const auto number = [&](std::size_t node, std::vector<std::string> args) {
