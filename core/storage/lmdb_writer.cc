@@ -87,7 +87,8 @@ void read_old_row(const TxnReader& reader, const ChangeRef& change) {
 std::uint64_t filter_bytes(const RunManifest& manifest) {
   std::uint64_t bytes = 0;
   for (std::uint8_t i = 0; i < std::to_underlying(Space::kCount); ++i) {
-    for (const RunInfo& run : manifest.of(Space{i})) bytes += RunFilter::bytes_for(run.rows);
+    for (const RunInfo& run : manifest.of(Space{i}))
+      bytes += RunFilter::bytes_for(run.rows, run.level);
   }
   return bytes;
 }
@@ -329,7 +330,7 @@ Status TxnWriter::write_run(Space space, std::span<ChangeRef> puts, std::uint64_
     });
   }
   RunInfo info{.id = manifest_.take_id(), .rows = puts.size(), .shadowed_bytes = shadowed_bytes};
-  auto filter = std::make_shared<RunFilter>(puts.size());
+  auto filter = std::make_shared<RunFilter>(puts.size(), info.level);
   RunAppender run(reader_.run(space, info.id));
   std::array<char, kRunRecordBytesMax> record;
   for (std::size_t i = 0; i < puts.size(); ++i) {
@@ -391,7 +392,7 @@ Status TxnWriter::merge(const RunPolicy& policy, bool into_trees) {
   RunInfo& output = *std::ranges::find(runs, merge->target, &RunInfo::id);
   const bool starts = reader_.manifest().find(output.id) == nullptr;
   const std::shared_ptr<RunFilter> filter =
-      starts ? std::make_shared<RunFilter>(manifest_.final_rows(space, output))
+      starts ? std::make_shared<RunFilter>(manifest_.final_rows(space, output), output.level)
              : filters_.find(output.id);
   code = move_into_run(inputs, reader_.run(space, output.id), output, *filter, policy.step_bytes);
   filters_.publish(output.id, filter);

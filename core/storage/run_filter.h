@@ -1,7 +1,6 @@
 // Bloom filters for the sorted runs and small trees of the LMDB backend. They exist only in memory.
 #pragma once
 
-#include <algorithm>
 #include <array>
 #include <atomic>
 #include <cstddef>
@@ -24,14 +23,14 @@ namespace capstan::lmdb {
 // cache line. One thread may add keys while others query.
 class RunFilter {
  public:
-  // A false positive costs a page read in a run of any size, so small runs get more bits per key.
-  // 12 bits give under 1%.
-  static std::uint64_t bytes_for(std::uint64_t keys) {
-    constexpr std::uint64_t kExtraBytesMax = std::uint64_t{1} << 20;
-    return keys * 12 / 8 + std::min(keys, kExtraBytesMax);
+  // A false positive costs a page read in a run of any size. The small runs of the first levels
+  // therefore get more bits. 12 bits give under 1%.
+  static std::uint64_t bytes_for(std::uint64_t keys, std::uint64_t level) {
+    return keys * (level < 2 ? 18 : 12) / 8;
   }
 
-  explicit RunFilter(std::uint64_t keys) : lines_(bytes_for(keys) / sizeof(Line) + 1) {}
+  RunFilter(std::uint64_t keys, std::uint64_t level)
+      : lines_(bytes_for(keys, level) / sizeof(Line) + 1) {}
 
   static std::uint64_t hash(ByteView key) { return xxh3(key); }
 

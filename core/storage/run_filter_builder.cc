@@ -19,7 +19,7 @@ Status build_tree_filter(const TxnReader& reader, Space space, RunFilters& filte
   if (code != 0) return failed("stat", code);
   const std::size_t bytes = (tree.ms_leaf_pages + tree.ms_overflow_pages) * tree.ms_psize;
   if (std::max(bytes, tree.ms_entries) > kTreeBytesMax) return {};
-  auto filter = std::make_shared<RunFilter>(tree.ms_entries);
+  auto filter = std::make_shared<RunFilter>(tree.ms_entries, 0);
   TreeCursor cursor(reader.txn(), reader.tree(space));
   ReadAhead ahead(reader, space, RunInfo::kTree);
   for (code = cursor.seek(Way::kUp, {}); code == 0; code = cursor.next()) {
@@ -40,7 +40,7 @@ Result<bool> RunFilterBuilder::step(const TxnReader& reader, RunFilters& filters
     for (const RunInfo& run : reader.manifest().of(space)) {
       if (filters.find(run.id) != nullptr) continue;
       if (std::exchange(run_, run.id) != run.id) {
-        filter_ = std::make_shared<RunFilter>(reader.manifest().final_rows(space, run));
+        filter_ = std::make_shared<RunFilter>(reader.manifest().final_rows(space, run), run.level);
         resume_at_.clear();
       }
       const Status extended = extend(reader, reader.run(space, run.id), filters, step_bytes);

@@ -351,8 +351,8 @@ TEST_CASE("run manifest: it survives encoding, and every changed byte is detecte
 }
 
 TEST_CASE("run filter: it has no false negatives and under 1% false positives") {
-  constexpr int kKeys = 3'000'000;  // a smaller filter has more bits per key
-  lmdb::RunFilter filter(kKeys);
+  constexpr int kKeys = 20'000;
+  lmdb::RunFilter filter(kKeys, 2);
   const auto hash = [](int i) { return lmdb::RunFilter::hash(std::to_string(i)); };
   for (int i = 0; i < kKeys; ++i) filter.add(hash(i));
   int found = 0, false_positives = 0;
