@@ -1,13 +1,15 @@
 """Stores that have grown enough to hold sorted runs: crashes, backups, joins and old formats."""
 
 import hashlib
+import http.client
+import json
 import mmap
 import os
 import re
 import socket
 from pathlib import Path
 
-from cluster import (AP_IN_CP, DEFAULT_AP, DEFAULT_CP, HOST, MODES, NEWEST_VERSION, Cluster,
+from cluster import (AP_IN_CP, DEFAULT_AP, DEFAULT_CP, HOST, MODES, NEWEST_VERSION, Cluster, Skip,
                      assert_equal, cluster_case, eventually_equal, main, node_case, wait_until)
 
 FLAGS = ["--memory-target-bytes=64MiB"]
@@ -78,6 +80,39 @@ def runs_survive_a_crash_a_backup_and_a_join(cluster, placement):
         restored.start()
         check(restored.nodes[0], placement, changes)
     check(cluster.add(), placement, changes)
+
+
+def http_pipeline(node, operations):
+    """Sends all operations on one HTTP/1.1 connection before it reads a reply."""
+    with socket.create_connection((HOST, node.port)) as connection:
+        connection.sendall("".join(
+            f"POST /api/v1/kv HTTP/1.1\r\nHost: x\r\nContent-Length: {len(body)}\r\n\r\n{body}"
+            for body in map(json.dumps, operations)).encode())
+        replies = connection.makefile("rb")
+        for _ in operations:
+            assert_equal(replies.readline(), b"HTTP/1.1 200 OK\r\n")
+            length = int(http.client.parse_headers(replies)["Content-Length"])
+            yield json.loads(replies.read(length))
+
+
+@node_case(MODES, flags=FLAGS)
+def pipelined_http_writes_do_not_overtake_one_that_waits_for_a_page(node, mode):
+    placement = DEFAULT_CP if mode == "cp" else DEFAULT_AP
+    fill(node, placement)
+    with open(node.store(placement) / "base.lmdb", "rb") as backend:
+        node.cluster.restart()  # mapped pages cannot be evicted
+        os.posix_fadvise(backend.fileno(), 0, 0, os.POSIX_FADV_DONTNEED)
+    put = {"op": "put", "key": "hot"}
+    for number in range(0, KEYS, 300):
+        cold_get = {"op": "get", "key": key_of(placement, number)}
+        first, second = http_pipeline(node, [
+            {"op": "txn", "success": [cold_get, put | {"value": "first"}]},
+            put | {"value": "second"}])
+        assert_equal((first["type"], second["type"]), ("txn", "put"))
+        assert_equal(node.redis("GET", "hot"), "second")
+    threads = Path(f"/proc/{node.process.pid}/task").glob("*/comm")
+    if "capstan-loader\n" not in map(Path.read_text, threads):  # the first load starts it
+        raise Skip("no request waited for a page, because the file stayed in memory")
 
 
 @node_case(MODES, flags=[*FLAGS, "--max-cluster-version=1"])
