@@ -9,6 +9,7 @@
 
 #include "core/util/check.h"
 #include "core/util/limits.h"
+#include "core/util/sliced_containers.h"
 #include "datatypes/data_bounded.h"
 #include "datatypes/data_elements.h"
 #include "datatypes/data_expiry.h"
@@ -354,12 +355,12 @@ DataResult hkeys(DataStore& store, const Args& args) {
 DataResult values_of(DataStore& store, const Args& args, bool with_names) {
   const Elements hash(store, args[1], DataType::kHash);
   if (!hash.usable()) return wrong_type();
-  std::vector<DataResult> all;
+  VectorBuilder<DataResult> all;
   hash.each([&](ByteView field, ByteView value) {
     if (with_names) all.push_back({std::string(field)});
     all.push_back({std::string(value)});
   });
-  return {std::move(all)};
+  return {all.take()};
 }
 DataResult hvals(DataStore& store, const Args& args) { return values_of(store, args, false); }
 DataResult hgetall(DataStore& store, const Args& args) { return values_of(store, args, true); }

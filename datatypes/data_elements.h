@@ -11,6 +11,7 @@
 
 #include "core/util/ascii.h"
 #include "core/util/limits.h"
+#include "core/util/sliced_containers.h"
 #include "datatypes/data_command.h"
 #include "datatypes/element.h"
 #include "datatypes/expiry.h"
@@ -154,9 +155,9 @@ inline DataResult has(DataStore& store, const Args& args, DataType type) {
 inline DataResult names_of(DataStore& store, const Args& args, DataType type) {
   const Elements elements(store, args[1], type);
   if (!elements.usable()) return wrong_type();
-  std::vector<DataResult> all;
+  VectorBuilder<DataResult> all;
   elements.each_name([&](ByteView name) { all.push_back({std::string(name)}); });
-  return {std::move(all)};
+  return {all.take()};
 }
 inline DataResult remove(DataStore& store, const Args& args, DataType type) {
   const Elements elements(store, args[1], type);

@@ -7,6 +7,7 @@
 #include <sstream>
 #include <utility>
 
+#include "core/util/sliced_containers.h"
 #include "core/util/sliced_task.h"
 #include "datatypes/key_removal.h"
 
@@ -151,13 +152,20 @@ std::optional<Scored> join_scores(DataStore& store, const Weighing& how,
 
 // By score.
 DataResult told_scores(DataStore& store, const Args& args, Joint joint) {
-  const auto all = join_scores(store, Weighing(args[1]), std::span(args).subspan(2), joint);
+  auto all = join_scores(store, Weighing(args[1]), std::span(args).subspan(2), joint);
   if (!all) return wrong_type();
   std::vector<std::pair<double, std::string>> ordered;
-  for (const auto& [element, score] : *all) ordered.emplace_back(score, element);
-  std::ranges::sort(ordered);
+  ordered.reserve(all->size());
+  for (const auto& [element, score] : *all) {
+    ordered.emplace_back(score, element);
+    SlicedTask::count_work();
+  }
+  clear_in_slices(*all);
+  stable_sort_in_slices(ordered, std::less());
   std::vector<DataResult> out;
+  out.reserve(2 * ordered.size());
   for (auto& [score, element] : ordered) {
+    SlicedTask::count_work();
     out.emplace_back().value = std::move(element);
     out.emplace_back().value = score;
   }

@@ -89,6 +89,7 @@ DataResult told(const std::vector<Found>& all, bool with_scores) {
   std::vector<DataResult> out;
   out.reserve(all.size() * (with_scores ? 2 : 1));
   for (const Found& found : all) {
+    SlicedTask::count_work();
     out.push_back({found.element});
     if (with_scores) out.push_back({found.score});
   }

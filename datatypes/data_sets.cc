@@ -44,11 +44,14 @@ std::optional<std::set<std::string>> join_sets(DataStore& store, std::span<const
 }
 
 DataResult told_sets(DataStore& store, const Args& args, Joined how) {
-  const auto elements = join_sets(store, std::span(args).subspan(1), how);
+  auto elements = join_sets(store, std::span(args).subspan(1), how);
   if (!elements) return wrong_type();
   std::vector<DataResult> all;
   all.reserve(elements->size());
-  for (const std::string& element : *elements) all.push_back({element});
+  while (!elements->empty()) {
+    all.push_back({std::move(elements->extract(elements->begin()).value())});
+    SlicedTask::count_work();
+  }
   return {std::move(all)};
 }
 

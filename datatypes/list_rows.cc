@@ -6,6 +6,7 @@
 
 #include "core/util/check.h"
 #include "core/util/limits.h"
+#include "core/util/sliced_containers.h"
 #include "datatypes/element_rank.h"
 
 namespace capstan::data {
@@ -37,13 +38,13 @@ std::vector<std::string> ListRows::positions(std::size_t first, std::size_t coun
 }
 
 std::vector<DataResult> ListRows::values(std::size_t first, std::size_t count) const {
-  std::vector<DataResult> all;
-  if (count == 0) return all;
+  if (count == 0) return {};
+  VectorBuilder<DataResult> all;
   store_.scan(rows_.at(position_at(first)), rows_.end(), [&](ByteView, ByteView value) {
     all.push_back({std::string(value)});
     return all.size() < count;
   });
-  return all;
+  return all.take();
 }
 
 void ListRows::visit(End from, std::size_t count, const RowVisitor& visitor) const {

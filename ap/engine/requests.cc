@@ -8,6 +8,7 @@
 #include "ap/engine/leases.h"
 #include "ap/wire/mutants.h"
 #include "core/util/overloaded.h"
+#include "core/util/sliced_containers.h"
 #include "datatypes/data_budget.h"
 #include "datatypes/data_command.h"
 #include "datatypes/data_expiry.h"
@@ -245,18 +246,19 @@ bool Requests::has_ended(ByteView key) const {
 RangeResult Requests::range(const RangeRequest& request) {
   const std::uint64_t held = budget_.held();
   RangeResult out;
+  VectorBuilder<KeyValue> found;
   const std::size_t keep_max = rows_to_keep(request);
   scan(KeyBounds(request.range), [&](ByteView key, ByteView bytes) {
     ++out.count;
-    if (request.count_only || out.kvs.size() >= keep_max) return true;
+    if (request.count_only || found.size() >= keep_max) return true;
     KeyValue kv = to_kv(key, decode_cell(bytes));
     if (request.keys_only && request.sort_target != SortTarget::kValue)
       std::string().swap(kv.value);
     if (!passes_filters(request, kv)) return true;
-    out.kvs.push_back(std::move(kv));
-    return budget_.hold(result_bytes(out.kvs.back()));
+    return budget_.hold(result_bytes(found.push_back(std::move(kv))));
   });
   if (budget_.exceeded()) return {};
+  out.kvs = found.take();
   if (out.count == 0 && request.range.end.empty()) {
     Executed nothing;
     out.holds_collection =

@@ -4,12 +4,14 @@
 
 #include <algorithm>
 #include <cstddef>
+#include <functional>
 #include <string>
 #include <utility>
 #include <vector>
 
 #include "core/api/reply.h"
 #include "core/api/request.h"
+#include "core/util/sliced_containers.h"
 
 namespace capstan {
 
@@ -57,9 +59,9 @@ bool comes_before(const RangeRequest& request, const KeyValue& a, const KeyValue
 template <class Row, class Kv>
 bool sort_and_limit(const RangeRequest& request, std::vector<Row>& rows, Kv kv) {
   if (wants_sort(request)) {
-    std::ranges::stable_sort(
-        rows, [&](const KeyValue& a, const KeyValue& b) { return comes_before(request, a, b); },
-        kv);
+    stable_sort_in_slices(rows, [&](const Row& a, const Row& b) {
+      return comes_before(request, std::invoke(kv, a), std::invoke(kv, b));
+    });
   }
   if (request.limit <= 0 || rows.size() <= static_cast<std::size_t>(request.limit)) return false;
   rows.erase(rows.begin() + request.limit, rows.end());

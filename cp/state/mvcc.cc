@@ -6,6 +6,7 @@
 
 #include "core/util/check.h"
 #include "core/util/coding.h"
+#include "core/util/sliced_containers.h"
 #include "core/util/sliced_task.h"
 #include "cp/raft/mutants.h"
 #include "cp/state/lease.h"
@@ -270,20 +271,21 @@ Revision Mvcc::last_change(ByteView name) const {
 
 DeleteRangeResult Mvcc::erase(const DeleteRangeRequest& request) {
   const KeyBounds bounds(request.range);
-  std::vector<std::pair<std::string, std::string>> rows;
+  VectorBuilder<std::pair<std::string, std::string>> rows;
   if (bounds.single) {
     if (auto row = table_.get(Space::kNow, bounds.from)) {
-      rows.emplace_back(bounds.from, *std::move(row));
+      rows.push_back({bounds.from, *std::move(row)});
     }
   } else if (!bounds.empty()) {
     table_.scan(Space::kNow, bounds.from, bounds.to, [&](ByteView key, ByteView row) {
-      rows.emplace_back(key, row);
+      rows.push_back({std::string(key), std::string(row)});
       return true;
     });
   }
   DeleteRangeResult result;
   result.deleted = static_cast<std::int64_t>(rows.size());
-  for (const auto& [key, bytes] : rows) {
+  if (request.prev_kv) result.prevs.reserve(rows.size());
+  for (const auto& [key, bytes] : rows.take()) {
     const NowRow was = parse_now(bytes);
     if (request.prev_kv) result.prevs.push_back(read({key, was.head, was.tip.at, std::nullopt}));
     erase_row(key, was);
@@ -559,7 +561,7 @@ RangeResult Mvcc::range(const RangeRequest& request, RequestBudget& budget, bool
     KeyValue kv;
     std::optional<Place> unread;  // where the value is
   };
-  std::vector<Row> kept;
+  VectorBuilder<Row> found;
   const auto take = [&](const Version& version) {
     if (now_ms && is_expired(version.key, revision(), *now_ms)) {
       return budget.read(kElementCost + version.key.size());
@@ -567,15 +569,14 @@ RangeResult Mvcc::range(const RangeRequest& request, RequestBudget& budget, bool
     ++result.count;
     const std::size_t old_value = version.value ? kLookupCost + version.value->size() : 0;
     if (!budget.read(kElementCost + version.key.size() + old_value)) return false;
-    if (request.count_only || kept.size() >= keep_max) return true;
+    if (request.count_only || found.size() >= keep_max) return true;
     Row row{key_value(version.key, version.head, version.place), version.place};
     if (!passes_filters(request, row.kv)) return true;
     if (version.value && !request.keys_only) {
       row.kv.value = *version.value;
       row.unread.reset();
     }
-    kept.push_back(std::move(row));
-    return budget.hold(result_bytes(kept.back().kv));
+    return budget.hold(result_bytes(found.push_back(std::move(row)).kv));
   };
   const auto read_value = [&](Row& row) -> std::size_t {
     if (!row.unread || budget.exceeded()) return 0;
@@ -595,6 +596,7 @@ RangeResult Mvcc::range(const RangeRequest& request, RequestBudget& budget, bool
       bounds.from = *std::move(next);
     }
   }
+  std::vector<Row> kept = found.take();
   if (request.sort_target == SortTarget::kValue) {
     for (Row& row : kept) budget.hold(read_value(row));
   }
@@ -608,6 +610,7 @@ RangeResult Mvcc::range(const RangeRequest& request, RequestBudget& budget, bool
     KeyValue kv = std::move(row.kv);
     if (!budget.hold(result_bytes(kv))) break;
     if (keeps) result.kvs.push_back(std::move(kv));
+    SlicedTask::count_work();
   }
   return result;
 }
