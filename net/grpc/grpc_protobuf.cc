@@ -1,12 +1,17 @@
 #include "net/grpc/grpc_protobuf.h"
 
+#include <google/protobuf/io/coded_stream.h>
+#include <google/protobuf/io/zero_copy_stream_impl_lite.h>
 #include <google/protobuf/util/json_util.h>
+#include <google/protobuf/util/type_resolver_util.h>
 
 #include <iterator>
+#include <memory>
 #include <nlohmann/json.hpp>
 #include <utility>
 
 #include "core/util/check.h"
+#include "core/util/sliced_containers.h"
 #include "net/grpc/grpc_text.h"
 
 namespace capstan::net {
@@ -60,6 +65,51 @@ Status from_json(google::protobuf::Message& message, ByteView json) {
   return from_strict_json(message, parsed.dump());
 }
 
+// Appends to a string, and suspends the running job between the blocks.
+class SlicedOutput final : public google::protobuf::io::CopyingOutputStream {
+ public:
+  explicit SlicedOutput(std::string& out) : out_(out) {}
+
+  bool Write(const void* block, int size) override {
+    const auto bytes = static_cast<std::size_t>(size);
+    grow_in_slices(out_, bytes);
+    out_.append(static_cast<const char*>(block), bytes);
+    SlicedTask::count_work(bytes / kBytesPerWork);
+    return true;
+  }
+
+ private:
+  std::string& out_;
+};
+
+// `bytes` is the result of the last call of ByteSizeLong().
+void serialize_in_slices(const google::protobuf::Message& message, std::size_t bytes,
+                         std::string& out) {
+  grow_in_slices(out, bytes);
+  SlicedOutput sink(out);
+  google::protobuf::io::CopyingOutputStreamAdaptor blocks(&sink);
+  google::protobuf::io::CodedOutputStream coded(&blocks);
+  message.SerializeWithCachedSizes(&coded);
+}
+
+// MessageToJsonString() with an output that can suspend the job.
+void print_in_slices(const google::protobuf::Message& message, std::size_t bytes,
+                     const google::protobuf::util::JsonPrintOptions& options, std::string& out) {
+  namespace protobuf = google::protobuf;
+  const std::string prefix = "type.googleapis.com";
+  const std::unique_ptr<protobuf::util::TypeResolver> types(
+      protobuf::util::NewTypeResolverForDescriptorPool(prefix,
+                                                       protobuf::DescriptorPool::generated_pool()));
+  std::string binary;
+  serialize_in_slices(message, bytes, binary);
+  protobuf::io::ArrayInputStream input(binary.data(), static_cast<int>(binary.size()));
+  SlicedOutput sink(out);
+  protobuf::io::CopyingOutputStreamAdaptor blocks(&sink);
+  const auto status = protobuf::util::BinaryToJsonStream(
+      types.get(), prefix + '/' + std::string(message.GetTypeName()), &input, &blocks, options);
+  CAPSTAN_ASSERT(status.ok());
+}
+
 }  // namespace
 
 Status parse_message(google::protobuf::Message& message, ByteView bytes, Syntax syntax) {
@@ -72,6 +122,12 @@ void append_message(const google::protobuf::Message& message, std::size_t bytes,
   // protobuf's bound; the engine's bounds are lower
   CAPSTAN_ASSERT(bytes < std::size_t{1} << 31);
   const std::size_t at = out.size();
+  if (SlicedTask::can_suspend()) {
+    grow_in_slices(out, kGrpcPrefixBytes + bytes);
+    out.resize(at + kGrpcPrefixBytes);
+    write_grpc_prefix(out.data() + at, static_cast<std::uint32_t>(bytes));
+    return serialize_in_slices(message, bytes, out);
+  }
   out.resize(at + kGrpcPrefixBytes + bytes);
   write_grpc_prefix(out.data() + at, static_cast<std::uint32_t>(bytes));
   auto* const begin = reinterpret_cast<std::uint8_t*>(out.data() + at + kGrpcPrefixBytes);
@@ -81,9 +137,14 @@ void append_message(const google::protobuf::Message& message, std::size_t bytes,
 
 std::string as_json(const google::protobuf::Message& message) {
   std::string out;
-  out.reserve(message.ByteSizeLong() / 5 * 7);  // base64; doubling would need three times as much
+  const std::size_t bytes = message.ByteSizeLong();
+  out.reserve(bytes / 5 * 7);  // base64; doubling would need three times as much
   google::protobuf::util::JsonPrintOptions options;
   options.preserve_proto_field_names = true;
+  if (SlicedTask::can_suspend()) {
+    print_in_slices(message, bytes, options, out);
+    return out;
+  }
   const auto status = google::protobuf::util::MessageToJsonString(message, &out, options);
   CAPSTAN_ASSERT(status.ok());
   return out;
@@ -103,6 +164,7 @@ void fill(mvccpb::KeyValue& to, KeyValue& kv) {
   to.set_version(static_cast<std::int64_t>(kv.version));
   to.set_value(std::move(kv.value));
   to.set_lease(kv.lease);
+  SlicedTask::count_work();
 }
 
 }  // namespace capstan::net

@@ -9,6 +9,7 @@
 #include "core/util/check.h"
 #include "core/util/coding.h"
 #include "core/util/overloaded.h"
+#include "core/util/sliced_task.h"
 #include "core/util/url.h"
 #include "net/grpc/grpc_messages.h"
 #include "net/grpc/grpc_methods.h"
@@ -63,11 +64,17 @@ void fill(pb::LeaseTimeToLiveResponse& to, LeaseTimeToLiveResult& result) {
   to.set_id(result.id);
   to.set_ttl(result.ttl);
   to.set_grantedttl(result.granted_ttl);
-  for (std::string& key : result.keys) to.add_keys(std::move(key));
+  for (std::string& key : result.keys) {
+    to.add_keys(std::move(key));
+    SlicedTask::count_work();
+  }
 }
 
 void fill(pb::LeaseLeasesResponse& to, LeasesResult& result) {
-  for (const std::int64_t id : result.ids) to.add_leases()->set_id(id);
+  for (const std::int64_t id : result.ids) {
+    to.add_leases()->set_id(id);
+    SlicedTask::count_work();
+  }
 }
 
 void fill(pb::AlarmResponse& to, AlarmResult& result) {

@@ -422,16 +422,37 @@ void GrpcSession::answer(std::int32_t stream, Reply&& reply) {
     call->answered = true;
     return submit_reply(*call, ReplyMetadata(reply), read_talk);
   }
-  if (!encode_etcd_reply(call->method, reply, call->out)) {
-    call->out.clear();
+  if (is_long_reply(reply.body)) return answer_in_slices(*call, std::move(reply));
+  answer_encoded(*call, reply, encode_etcd_reply(call->method, reply, call->out));
+}
+
+void GrpcSession::answer_in_slices(const Call& call, Reply&& reply) {
+  auto encode = [weak = weak_from_this(), stream = call.stream, method = call.method](Reply& full) {
+    std::string out;
+    const bool fits = encode_etcd_reply(method, full, out);
+    return [weak, stream, fits, out = std::move(out)](Reply& emptied) mutable {
+      const auto self = weak.lock();
+      Call* open = self ? self->call_of(stream) : nullptr;
+      if (open == nullptr || open->answered || self->broken_) return;
+      open->out = std::move(out);
+      self->answer_encoded(*open, emptied, fits);
+      self->wake();
+    };
+  };
+  encode_in_slices(std::move(reply), std::move(encode));
+}
+
+void GrpcSession::answer_encoded(Call& call, Reply& reply, bool fits) {
+  if (!fits) {
+    call.out.clear();
     reply.reason = Reason::kTooLarge;
-    return refuse(*call, GrpcCode::kResourceExhausted, "the response is larger than 2 GiB", reply);
+    return refuse(call, GrpcCode::kResourceExhausted, "the response is larger than 2 GiB", reply);
   }
-  count_end(*call, GrpcCode::kOk);
-  call->answered = true;
-  hold_output(call->out);
+  count_end(call, GrpcCode::kOk);
+  call.answered = true;
+  hold_output(call.out);
   if (unsubmitted_.empty()) unsubmitted_.reserve(std::min(calls_.live().size(), kRepliesReserved));
-  unsubmitted_.emplace_back(stream, reply);
+  unsubmitted_.emplace_back(call.stream, reply);
 }
 
 void GrpcSession::submit_reply(Call& call, const ReplyMetadata& metadata, ReadBody* read) {

@@ -71,6 +71,9 @@ class GrpcSession final : public Session, public std::enable_shared_from_this<Gr
   void submit(Call& call, const HeaderBlock& headers, ReadBody* read);
   void submit_reply(Call& call, const ReplyMetadata& metadata, ReadBody* read);
   void answer(std::int32_t stream, Reply&& reply);
+  void answer_in_slices(const Call& call, Reply&& reply);
+  // The message is in call.out, if it `fits` into one.
+  void answer_encoded(Call& call, Reply& reply, bool fits);
   void refuse_overloaded(Call& call);
   void refuse_absent(Call& call);
   void refuse(Call& call, GrpcCode code, std::string_view message, const Reply& reply);

@@ -20,26 +20,29 @@ void submit_api_request(DoorContext& context, Request request, HttpAnswer answer
   const ReadyNote note;
   request.more_ready = note.giver();
   request.wants_token = true;
-  context.handler.handle(
-      std::move(request),
-      [writes, is_ledger, limit = context.options.reply_bytes_max, note, &handler = context.handler,
-       answer = std::move(answer)](Reply reply) mutable {
-        limit_json_reply(reply, writes, JsonBytes::kTextIfUtf8, limit);
-        HttpReply out{.status = http_status_of(reply.outcome, reply.reason),
-                      .headers = capstan_headers(reply, writes, handler)};
-        if (reply.range == nullptr) {
-          out.body = encode_api_reply(reply, handler);
-        } else if (is_ledger) {
-          std::string head = encode_api_reply(reply, handler);
-          head.back() = ',';
-          out.stream = stream_lists(note, std::move(reply.range), head + R"("type":"books")");
-        } else {
-          out.stream =
-              stream_range(note, std::move(reply.range),
-                           {range_head_api(reply, handler), true, range_row_api, range_tail_api});
-        }
-        answer(std::move(out));
-      });
+  auto encode = [writes, is_ledger, limit = context.options.reply_bytes_max, note,
+                 &handler = context.handler](Reply& reply) {
+    limit_json_reply(reply, writes, JsonBytes::kTextIfUtf8, limit);
+    HttpReply out{.status = http_status_of(reply.outcome, reply.reason),
+                  .headers = capstan_headers(reply, writes, handler)};
+    if (reply.range == nullptr) {
+      out.body = encode_api_reply(reply, handler);
+    } else if (is_ledger) {
+      std::string head = encode_api_reply(reply, handler);
+      head.back() = ',';
+      out.stream = stream_lists(note, std::move(reply.range), head + R"("type":"books")");
+    } else {
+      out.stream =
+          stream_range(note, std::move(reply.range),
+                       {range_head_api(reply, handler), true, range_row_api, range_tail_api});
+    }
+    return out;
+  };
+  Answer on_reply = [jobs = &context.reply_jobs, gate = request.caller.gate,
+                     encode = std::move(encode), answer = std::move(answer)](Reply reply) mutable {
+    answer_with(jobs, gate, std::move(reply), std::move(encode), std::move(answer));
+  };
+  context.handler.handle(std::move(request), std::move(on_reply));
 }
 
 }  // namespace

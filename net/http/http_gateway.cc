@@ -266,30 +266,35 @@ void serve_gateway(DoorContext& context, HttpRequest&& request, HttpAnswer&& ans
                   .consistency = *request.consistency,
                   .wants_token = true};
   if (request.waits_until == 0) request.waits_until = context.now + kLeaderWaitTimeout;
-  handle_etcd_call(
-      context.handler, std::move(decoded),
-      [method, writes, limit = context.options.reply_bytes_max, note, &handler = context.handler,
-       &context, weak_waits = std::weak_ptr(context.leader_waits), request = std::move(request),
-       answer = std::move(answer)](Reply reply) mutable {
-        // `context` is valid while its waits exist.
-        const auto waits = may_succeed_with_leader(reply) ? weak_waits.lock() : nullptr;
-        if (waits && waits->should_hold(request)) {
-          return answer(hold_for_leader(context, std::move(request), serve_gateway));
-        }
-        limit_json_reply(reply, writes, JsonBytes::kBase64, limit);
-        HttpReply out = reply.range != nullptr || is_ok(reply) ? HttpReply{} : gateway_error(reply);
-        out.headers = capstan_headers(reply, writes, handler);
-        if (reply.range != nullptr) {
-          out.stream =
-              stream_range(note, std::move(reply.range),
-                           {range_head_json(reply.header), false, range_row_json, range_tail_json});
-        } else if (is_ok(reply)) {
-          out.body = encode_etcd_json(method, reply);
-          // The call is a stream in gRPC, so its reply has the format of a stream.
-          if (method == GrpcMethod::kLeaseKeepAlive) out.body = "{\"result\":" + out.body + "}\n";
-        }
-        answer(std::move(out));
-      });
+  auto encode = [method, writes, limit = context.options.reply_bytes_max, note,
+                 &handler = context.handler](Reply& reply) {
+    limit_json_reply(reply, writes, JsonBytes::kBase64, limit);
+    HttpReply out = reply.range != nullptr || is_ok(reply) ? HttpReply{} : gateway_error(reply);
+    out.headers = capstan_headers(reply, writes, handler);
+    if (reply.range != nullptr) {
+      out.stream =
+          stream_range(note, std::move(reply.range),
+                       {range_head_json(reply.header), false, range_row_json, range_tail_json});
+    } else if (is_ok(reply)) {
+      out.body = encode_etcd_json(method, reply);
+      // The call is a stream in gRPC, so its reply has the format of a stream.
+      if (method == GrpcMethod::kLeaseKeepAlive) out.body = "{\"result\":" + out.body + "}\n";
+    }
+    return out;
+  };
+  handle_etcd_call(context.handler, std::move(decoded),
+                   [encode = std::move(encode), jobs = &context.reply_jobs, &context,
+                    weak_waits = std::weak_ptr(context.leader_waits), request = std::move(request),
+                    answer = std::move(answer)](Reply reply) mutable {
+                     // `context` is valid while its waits exist.
+                     const auto waits =
+                         may_succeed_with_leader(reply) ? weak_waits.lock() : nullptr;
+                     if (waits && waits->should_hold(request)) {
+                       return answer(hold_for_leader(context, std::move(request), serve_gateway));
+                     }
+                     answer_with(jobs, request.caller.gate, std::move(reply), std::move(encode),
+                                 std::move(answer));
+                   });
 }
 
 void serve_watch(DoorContext& context, HttpRequest&& request, HttpAnswer&& answer) {

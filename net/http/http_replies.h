@@ -4,12 +4,14 @@
 #include <memory>
 #include <string>
 #include <string_view>
+#include <utility>
 
 #include "core/api/range_stream.h"
 #include "net/service/handler.h"
 #include "net/service/http_message.h"
 #include "net/service/ready_note.h"
 #include "net/service/reasons.h"
+#include "net/service/reply_jobs.h"
 
 namespace capstan::net {
 
@@ -19,6 +21,23 @@ HttpReply gateway_error(GrpcCode code, std::string_view message);
 HttpReply gateway_error(const Reply& reply);
 
 std::string capstan_headers(const Reply& reply, bool writes, const Handler& handler);
+
+// Answers with `encode(reply)`, which runs in slices for a long reply. `gate` is that of the
+// request. `jobs` is used only while the connection is open.
+template <class Encode>
+void answer_with(ReplyJobs* jobs, const std::shared_ptr<ReplyGate>& gate, Reply&& reply,
+                 Encode encode, HttpAnswer&& answer) {
+  auto account =
+      is_long_reply(reply.body) ? std::dynamic_pointer_cast<ClientAccount>(gate) : nullptr;
+  if (account == nullptr) return answer(encode(reply));
+  if (account->closed()) return;
+  jobs->add(std::move(account), std::move(reply),
+            [encode = std::move(encode), answer = std::move(answer)](Reply& full) mutable {
+              return [out = encode(full), answer = std::move(answer)](Reply&) mutable {
+                answer(std::move(out));
+              };
+            });
+}
 
 // A range is written as the head, the field "kvs" with one row per key, and the tail.
 struct RangeFormat {

@@ -42,6 +42,7 @@ class HttpSession final : public Session, public std::enable_shared_from_this<Ht
     bool unbounded = false;
     bool upgraded = false;  // the stream has taken over the connection
     std::string bytes = {};
+    std::string body = {};  // follows `bytes`, if it is too large to be copied there
     std::unique_ptr<HttpStream> stream = {};
     std::unique_ptr<HttpLater> later = {};  // until it is ready
   };
@@ -63,9 +64,7 @@ class HttpSession final : public Session, public std::enable_shared_from_this<Ht
   bool take_chunk(Slot& slot);
   void send_replies(std::string& out, std::size_t room);
   void cancel_unbounded_waits();
-  void update_account() {
-    account().set_needs_reply(!pipe_.empty() && pipe_.front().bytes.empty());
-  }
+  void update_account() { set_needs_reply(!pipe_.empty() && pipe_.front().bytes.empty()); }
   bool held_up() const { return complete_ || (!in_request_ && !unparsed_.empty()); }
   // Null unless the connection was upgraded.
   HttpStream* upgraded_stream() const {
@@ -251,8 +250,14 @@ void HttpSession::answer(std::uint64_t number, HttpReply reply) {
   if (slot.keep_alive && slot.http_1_0) slot.bytes += "Connection: keep-alive\r\n";
   if (!slot.keep_alive) slot.bytes += "Connection: close\r\n";
   slot.bytes += "\r\n";
-  if (!slot.head) slot.bytes += reply.body;
+  constexpr std::size_t kCopiedBytesMax = std::size_t{64} << 10;
+  if (!slot.head && reply.body.size() > kCopiedBytesMax) {
+    slot.body = std::move(reply.body);
+  } else if (!slot.head) {
+    slot.bytes += reply.body;
+  }
   hold_output(slot.bytes);
+  if (!slot.body.empty()) hold_output(slot.body);
   update_account();
   if (reply.stream != nullptr && !slot.head) {
     slot.stream = std::move(reply.stream);
@@ -320,6 +325,10 @@ void HttpSession::send_replies(std::string& out, std::size_t room) {
     if (sent_ < slot.bytes.size()) return;
     release_output(std::exchange(sent_, 0));
     std::string().swap(slot.bytes);
+    if (!slot.body.empty()) {
+      slot.bytes.swap(slot.body);
+      continue;
+    }
     if (slot.stream != nullptr) {
       if (!take_chunk(slot)) return;
       continue;
@@ -349,7 +358,9 @@ bool HttpSession::end_input() {
 void HttpSession::cancel_unbounded_waits() {
   const auto first = std::ranges::find_if(pipe_, &Slot::unbounded);
   if (first == pipe_.end()) return;
-  for (auto slot = first; slot != pipe_.end(); ++slot) release_output(slot->bytes.size());
+  for (auto slot = first; slot != pipe_.end(); ++slot) {
+    release_output(slot->bytes.size() + slot->body.size());
+  }
   pipe_.erase(first, pipe_.end());
   deaf_ = true;
 }

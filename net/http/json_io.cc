@@ -8,6 +8,7 @@
 
 #include "core/util/hex.h"
 #include "core/util/overloaded.h"
+#include "core/util/sliced_containers.h"
 #include "net/service/json_text.h"
 
 namespace capstan::net::api {
@@ -45,6 +46,14 @@ bool is_compact_as_text(ByteView bytes) {
   return controls <= 1024 + std::ssize(bytes) / 16;
 }
 
+// In a job, counts the work of writing a value of `bytes`, and makes room for it in slices.
+void prepare_value(std::string& out, std::size_t bytes) {
+  constexpr std::size_t kEscapeBytesMax = 6, kSyntaxBytesMax = 256;
+  if (!SlicedTask::can_suspend()) return;
+  grow_in_slices(out, bytes * kEscapeBytesMax + kSyntaxBytesMax);
+  SlicedTask::count_work(1 + bytes / kBytesPerWork);
+}
+
 }  // namespace
 
 std::string short_id_text(std::uint64_t id) {
@@ -62,6 +71,7 @@ std::string one_of(std::span<const std::string_view> names) {
 // ---- JsonWriter ---------------------------------------------------------------------------------
 
 void JsonWriter::separate() {
+  prepare_value(out_, 0);
   if (out_.back() != '{' && out_.back() != '[') out_ += ',';
 }
 
@@ -82,6 +92,7 @@ void JsonWriter::scalar(std::string_view text) {
 }
 
 void JsonWriter::scalar(ByteView bytes, BytesForm /*form*/) {
+  prepare_value(out_, bytes.size());
   if (is_utf8(bytes) && (dialect_ == Dialect::kReply || is_compact_as_text(bytes))) {
     return append_quoted(out_, bytes);
   }

@@ -4,6 +4,7 @@
 #include <variant>
 #include <vector>
 
+#include "core/util/sliced_containers.h"
 #include "net/service/json_text.h"
 
 namespace capstan::net {
@@ -15,6 +16,7 @@ struct JsonSizeEstimate {
   static constexpr std::size_t kPerValue = 32;
 
   std::size_t of(const std::string& bytes) const {
+    SlicedTask::count_work(1 + bytes.size() / kBytesPerWork);
     if (encoding == JsonBytes::kBase64 || !is_utf8(bytes)) return kPerValue + bytes.size() / 3 * 4;
     std::size_t size = kPerValue + bytes.size();
     for (const char c : bytes) {

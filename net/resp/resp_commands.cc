@@ -10,6 +10,7 @@
 #include "core/api/key_range.h"
 #include "core/util/ascii.h"
 #include "core/util/overloaded.h"
+#include "core/util/sliced_containers.h"
 #include "datatypes/data_command.h"
 #include "datatypes/data_expiry.h"
 #include "datatypes/name_index.h"
@@ -251,25 +252,32 @@ Planned plan_keys(const RespArgs& args) {
   RespPlan plan;
   plan.ask = ask_for_keys(from, end, 2'000'000'000);
   plan.say = [pattern](RespWriter& out, TxnResult& txn) {
-    std::vector<std::string> keys;
     auto& result = std::get<DataResult>(txn.responses.at(0).result);
     if (const auto* error = std::get_if<DataError>(&result.value)) return out.error(error->text);
     GlobMatcher glob(pattern);
-    for (auto& [key, type] : listed(result)) {
-      if (glob.matches(key)) keys.push_back(std::move(key));
+    std::vector<const std::string*> keys;
+    for (const ResponseOp& page : txn.responses) {
+      const auto& some = std::get<std::vector<DataResult>>(std::get<DataResult>(page.result).value);
+      for (std::size_t i = 0; i + 1 < some.size(); i += 2) {
+        const auto& key = std::get<std::string>(some[i].value);
+        if (glob.matches(key)) keys.push_back(&key);
+        SlicedTask::count_work(1 + key.size() / kBytesPerWork);
+      }
     }
     if (glob.exceeded()) return out.error(GlobMatcher::limit_error());
     out.array(keys.size());
-    for (const std::string& key : keys) out.bulk(key);
+    for (const std::string* key : keys) out.bulk(*key);
   };
   RespPieces pieces{ask_for_keys(from, end, kKeysAtOnce), nullptr};
   pieces.next =
       [glob = GlobMatcher(pattern), end = end, bytes = std::size_t{0},
-       all = std::vector<DataResult>()](TxnResult& answer) mutable -> std::optional<TxnRequest> {
+       pages = std::vector<ResponseOp>()](TxnResult& answer) mutable -> std::optional<TxnRequest> {
     auto& result = std::get<DataResult>(answer.responses.at(0).result);
     auto& some = std::get<std::vector<DataResult>>(result.value);
     const bool more = some.size() == 2 * kKeysAtOnce;
     const std::string last = more ? std::get<std::string>(some[some.size() - 2].value) : "";
+    auto& all =
+        pages.emplace_back().result.emplace<DataResult>().value.emplace<std::vector<DataResult>>();
     for (std::size_t i = 0; i + 1 < some.size(); i += 2) {
       if (!glob.matches(std::get<std::string>(some[i].value))) continue;
       bytes += kElementCost + std::get<std::string>(some[i].value).size();
@@ -284,7 +292,7 @@ Planned plan_keys(const RespArgs& args) {
       return std::nullopt;
     }
     if (more) return ask_for_keys(last + '\0', end, kKeysAtOnce);
-    some = std::move(all);
+    answer.responses = std::move(pages);
     return std::nullopt;
   };
   plan.pieces = std::move(pieces);

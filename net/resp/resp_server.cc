@@ -6,6 +6,7 @@
 
 #include "core/storage/memtable.h"
 #include "core/util/check.h"
+#include "datatypes/request_budget.h"
 #include "engine/request_traits.h"
 #include "engine/write_timeout.h"
 #include "net/resp/resp_batch.h"
@@ -264,7 +265,7 @@ void RespSession::finish(Slot& slot, std::size_t from) {
 }
 
 void RespSession::update_account() {
-  account().set_needs_reply(!pipe_.empty() && !pipe_.front().ready);
+  set_needs_reply(!pipe_.empty() && !pipe_.front().ready);
   account().set(MemoryUse::kState,
                 transaction_memory_ + std::min(queued_bytes_, context().options.request_bytes_max) +
                     (listener_ ? listener_->memory_bytes() : 0));
@@ -274,8 +275,9 @@ void RespSession::ask(Kind kind, RequestBody body, Say say, Next next) {
   ask(kind, std::move(body), Steps{std::move(say), std::move(next)});
 }
 
-void RespSession::ask(Kind kind, RequestBody body, Steps steps) {
+void RespSession::ask(Kind kind, RequestBody body, Steps steps, bool standalone) {
   pipe_.emplace_back().steps = std::make_unique<Steps>(std::move(steps));
+  pipe_.back().standalone = standalone;
   start(kind, {.body = std::move(body), .request_id = {}, .caller = caller(token_)});
 }
 
@@ -332,6 +334,8 @@ void RespSession::answer(std::uint64_t number, Reply& reply) {
       self->send(number,
                  {.body = std::move(more), .request_id = {}, .caller = self->caller(self->token_)});
     });
+  } else if (slot.standalone && is_long_reply(reply.body) && is_good(reply)) {
+    write_long_reply(number, std::move(reply.body));
   } else {
     write_reply(number - first_, reply);
   }
@@ -362,6 +366,31 @@ void RespSession::write_reply(std::size_t index, Reply& reply) {
   slot.steps.reset();
   account().end_request(slot.charge, slot.said.size() - from);
   finish(slot, from);
+}
+
+void RespSession::write_long_reply(std::uint64_t number, ReplyBody&& body) {
+  const auto deliver = [weak = weak_from_this(), number](std::string&& text) {
+    const auto self = weak.lock();
+    if (self == nullptr) return;
+    Slot& waiting = self->pipe_[number - self->first_];
+    waiting.said = std::move(text);
+    --self->asked_;
+    self->account().end_request(waiting.charge, waiting.said.size());
+    self->finish(waiting);
+  };
+  Slot& slot = pipe_[number - first_];
+  auto encode = [deliver, version = version_, say_plan = std::exchange(slot.say_plan, nullptr),
+                 steps = std::move(slot.steps)](Reply& result) mutable {
+    std::string text;
+    text.reserve(result_bytes(result.body) / 8 * 9);  // growth would copy the text in one step
+    RespWriter out(text, version);
+    TxnResult single;
+    say_plan ? say_plan(out, as_txn(result.body, single)) : steps->say(out, result);
+    return [deliver, text = std::move(text)](Reply&) mutable { deliver(std::move(text)); };
+  };
+  Reply reply;
+  reply.body = std::move(body);
+  encode_in_slices(std::move(reply), std::move(encode));
 }
 
 void RespSession::produce(std::string& out, std::size_t room) {

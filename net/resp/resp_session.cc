@@ -164,8 +164,9 @@ void RespSession::run_with_plan(const RespCommand& command, const RespArgs& args
   }
   auto plan = plan_of(command, args);
   if (plan) {
-    return multi_ ? queue(*std::move(plan), command.kind, args)
-                  : run_plan(std::move(*plan), command.kind);
+    if (!multi_) return run_plan(std::move(*plan), command.kind, /*standalone=*/true);
+    ++queued_standalone_;
+    return queue(*std::move(plan), command.kind, args);
   }
   // As in Redis, an unknown subcommand or one with the wrong arity aborts a transaction. Any other
   // bad argument fails only its own command, when the transaction runs.
@@ -188,8 +189,9 @@ std::expected<RespPlan, std::string> RespSession::plan_of(const RespCommand& com
                                                                : command.plan(args);
 }
 
-void RespSession::run_plan(RespPlan&& plan, Kind kind) {
+void RespSession::run_plan(RespPlan&& plan, Kind kind, bool standalone) {
   Slot& slot = pipe_.emplace_back();
+  slot.standalone = standalone;
   slot.say_plan = std::move(plan.say);
   if (plan.pieces) {
     plan.ask = std::move(plan.pieces->first);
@@ -232,6 +234,7 @@ void RespSession::exec(const RespArgs&) {
   all.in_order = true;
   all.compare = std::move(watched_);
   const bool spoilt = spoilt_, unguarded = failed_watches_ > 0;
+  const bool standalone = queued_standalone_ == plans.size();
   end_multi();
   if (spoilt) return say_error("EXECABORT Transaction discarded because of previous errors.");
   if (unguarded) {
@@ -253,17 +256,17 @@ void RespSession::exec(const RespArgs&) {
     if (!txn.succeeded) return out.null_array();
     out.array(plans.size());
     for (std::size_t i = 0; i < plans.size(); ++i) {
-      TxnResult one;
-      if (nested[i]) {
-        one = std::move(std::get<TxnResult>(txn.responses.at(i).result));
-      } else {
-        one = {true, {std::move(txn.responses.at(i))}};
+      ResponseOp& response = txn.responses.at(i);
+      if (!nested[i]) {
+        TxnResult one{true, {}};
+        one.responses.push_back(std::exchange(response, {}));
+        response.result = std::move(one);
       }
-      plans[i].say(out, one);
+      plans[i].say(out, std::get<TxnResult>(response.result));
     }
   };
   ask(queued_writes_ ? Kind::kWrite : Kind::kRead, std::move(all),
-      Steps{std::move(write), nullptr, watches});
+      Steps{std::move(write), nullptr, watches}, standalone);
 }
 
 void RespSession::multi(const RespArgs&) {

@@ -76,6 +76,7 @@ class RespSession final : public Session,
     std::uint32_t commands = 1;  // more in a batch
     bool ready = false;
     bool writes = false;  // the request that the node has
+    bool standalone = false;  // writing the reply does not use the session
     ClientAccount::Pending charge = {};
     decltype(RespPlan::say) say_plan;  // null: steps->say writes the reply
     std::unique_ptr<Steps> steps;      // null for a plan of one request
@@ -100,7 +101,7 @@ class RespSession final : public Session,
   bool yields_to_waiters(const RespCommand* command, const RespArgs& args);
   void update_account();
   void run(const RespCommand* command, const RespArgs& args);
-  void run_plan(RespPlan&& plan, Kind kind);
+  void run_plan(RespPlan&& plan, Kind kind, bool standalone = false);
   bool uses_version_1() const { return context().handler.cluster_version() < ClusterVersion::k2; }
   std::expected<RespPlan, std::string> plan_of(const RespCommand& command,
                                                const RespArgs& args) const;
@@ -142,12 +143,13 @@ class RespSession final : public Session,
   }
   // `next`: what is to be asked before it says anything.
   void ask(Kind kind, RequestBody body, Say say, Next next = nullptr);
-  void ask(Kind kind, RequestBody body, Steps steps);
+  void ask(Kind kind, RequestBody body, Steps steps, bool standalone = false);
   // Sends the first request of the last slot.
   void start(Kind kind, Request&& request);
   void send(std::uint64_t number, Request&& request);
   void answer(std::uint64_t number, Reply& reply);
   void write_reply(std::size_t index, Reply& reply);
+  void write_long_reply(std::uint64_t number, ReplyBody&& body);
   void wrote(Reply&& reply);
   void finish(Slot& slot, std::size_t from = 0);
   void give(std::string& out, std::size_t end);
@@ -203,7 +205,7 @@ class RespSession final : public Session,
     multi_ = spoilt_ = false;
     failed_watches_ = 0;
     queued_ = std::vector<RespPlan>();
-    queued_bytes_ = transaction_memory_ = 0;
+    queued_bytes_ = queued_standalone_ = transaction_memory_ = 0;
     watched_.clear();
     watched_.shrink_to_fit();
   }
@@ -245,6 +247,7 @@ class RespSession final : public Session,
   bool queued_writes_ = false;
   std::vector<RespPlan> queued_;
   std::size_t queued_bytes_ = 0;
+  std::size_t queued_standalone_ = 0;   // see Slot::standalone
   std::size_t transaction_memory_ = 0;  // of queued_ and watched_
   bool input_ended_ = false;
   std::vector<Compare> watched_;

@@ -8,6 +8,7 @@
 #include <utility>
 
 #include "core/util/limits.h"
+#include "core/util/sliced_containers.h"
 #include "datatypes/element.h"
 
 namespace capstan::net {
@@ -190,6 +191,7 @@ RespRequest::Found RespRequest::read_line(ByteView bytes) {
 // ---- Replies ------------------------------------------------------------------------------------
 
 void RespWriter::head(char type, std::int64_t count) {
+  SlicedTask::count_work();
   std::array<char, 24> text;
   text[0] = type;
   char* end = std::to_chars(text.data() + 1, text.data() + text.size(), count).ptr;
@@ -223,7 +225,10 @@ void RespWriter::real(double value) {
 
 void RespWriter::bulk(ByteView bytes) {
   // Otherwise the line end could double the buffer and copy the value again.
-  if (bytes.size() > kNumberBytesMax) out_.reserve(out_.size() + bytes.size() + kNumberBytesMax);
+  if (bytes.size() > kNumberBytesMax) {
+    out_.reserve(out_.size() + bytes.size() + kNumberBytesMax);
+    SlicedTask::count_work(bytes.size() / kBytesPerWork);
+  }
   head('$', static_cast<std::int64_t>(bytes.size()));
   out_ += bytes;
   out_ += "\r\n";

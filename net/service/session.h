@@ -21,6 +21,7 @@
 #include "net/service/handler.h"
 #include "net/service/leader_waits.h"
 #include "net/service/reply_buffers.h"
+#include "net/service/reply_jobs.h"
 #include "net/service/resp_cursors.h"
 
 namespace capstan::net {
@@ -50,6 +51,7 @@ struct DoorContext {
   std::shared_ptr<PopReturns> pop_returns = {};
   // If set, only HTTP health checks are served. Other requests are refused with the returned cause.
   std::function<std::string()> unavailable = {};
+  ReplyJobs reply_jobs{later, options.memory_bytes_max};
 
   // Bytes of incomplete requests are drawn from one budget. False: it is used up.
   bool take_buffer(std::size_t bytes) {
@@ -168,6 +170,12 @@ class Session {
                                    writes && returns_data(body));
   }
   std::size_t output_bytes() const { return output_bytes_; }
+  void encode_in_slices(Reply&& reply, ReplyJobs::Encode encode) {
+    context_.reply_jobs.add(account_, std::move(reply), std::move(encode));
+  }
+  void set_needs_reply(bool needs) {
+    account_->set_needs_reply(needs && !context_.reply_jobs.has_reply_for(*account_));
+  }
 
   DoorContext& context() { return context_; }
   const DoorContext& context() const { return context_; }
