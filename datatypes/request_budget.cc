@@ -25,7 +25,8 @@ struct ResultSize {
   std::size_t operator()(const DataError& error) const { return error.text.size(); }
   // A hash field and its value are two results and one element.
   std::size_t operator()(const DataResult& result) const {
-    return kElementCost / 2 + std::visit(*this, result.value);
+    const auto* text = std::get_if<std::string>(&result.value);  // saves a call for most elements
+    return kElementCost / 2 + (text != nullptr ? text->size() : std::visit(*this, result.value));
   }
   std::size_t operator()(const RangeResult& range) const { return (*this)(range.kvs); }
   std::size_t operator()(const PutResult& put) const { return put.prev ? (*this)(*put.prev) : 0; }

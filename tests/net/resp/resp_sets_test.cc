@@ -63,7 +63,7 @@ TEST_CASE("resp: many keys are named in turns, each once") {
   for (int i = 0; i < 10'000; ++i) script.say("set k" + std::to_string(i) + " v");
   script.add("kset", 0, 10);
   const auto [said, turns] = script.finish("keys k*");
-  CHECK(turns == 2);
+  CHECK(turns == 2 + 6);  // two more pages, then the slices of the reply
   CHECK(said.starts_with("*10001\r\n"));
   CHECK(said.contains("$4\r\nkset\r\n"));
   CHECK(script.finish("keys k123*").first.starts_with("*11\r\n"));
