@@ -41,12 +41,17 @@ using Responses = std::vector<ResponseOp>;  // in the order of their keys
 
 ReplyBody joined(const RangeRequest& whole, Responses parts) {
   RangeResult all;
+  VectorBuilder<KeyValue> rows;
   for (ResponseOp& response : parts) {
     auto& part = std::get<RangeResult>(response.result);
     all.count += part.count;
     all.more = all.more || part.more;
-    std::ranges::move(part.kvs, std::back_inserter(all.kvs));
+    for (KeyValue& kv : std::exchange(part.kvs, {})) {
+      rows.push_back(std::move(kv));
+      SlicedTask::count_work();
+    }
   }
+  all.kvs = rows.take();
   all.more = sort_and_limit(whole, all.kvs, std::identity()) || all.more;
   if (whole.keys_only) {
     for (KeyValue& kv : all.kvs) kv.value.clear();
@@ -73,7 +78,8 @@ struct Gathered {
   Reply reply;          // that of the log, if it has a part; the first refusal
   ConsistencyLevel weakest = ConsistencyLevel::kLinearizable;
 
-  void take(Reply& of_group, const std::vector<std::size_t>& places) {
+  // Returns true after the last group.
+  bool take(Reply& of_group, const std::vector<std::size_t>& places) {
     if (!budget.hold(result_bytes(of_group.body))) of_group = refused(budget.refusal());
     const bool good = of_group.outcome == Outcome::kOk;
     if (good) {
@@ -86,19 +92,24 @@ struct Gathered {
     weakest = std::min(weakest, of_group.level);
     if (tells) reply = std::move(of_group);
     reply.session = std::move(session);
-    if (--missing > 0) return;
-    if (reply.outcome == Outcome::kOk) {
-      reply.body = join(std::move(parts));
-      reply.level = weakest;
-    }
-    answer(std::move(reply));
+    return --missing == 0;
   }
 };
+
+void answer_gathered(const std::shared_ptr<Gathered>& all, JobQueue& joins) {
+  const auto answer = [all] { all->answer(std::move(all->reply)); };
+  if (all->reply.outcome != Outcome::kOk) return answer();
+  all->reply.level = all->weakest;
+  const auto join = [all] { all->reply.body = all->join(std::move(all->parts)); };
+  if (all->budget.held() > SlicedTask::kSliceWork * kElementCost) return joins.add(join, answer);
+  join();
+  answer();
+}
 
 template <class Whole>
 void read_parts(const KeyspaceRules& rules, const Whole& whole, const KeyRange& keys,
                 const Request& request, Answer answer, const Submit& submit,
-                const RequestLimits& limits) {
+                JobQueue& joins, const RequestLimits& limits) {
   const std::vector<RangePart> parts = parts_of(rules, keys);
   struct Asked {
     TxnRequest txn;
@@ -122,8 +133,9 @@ void read_parts(const KeyspaceRules& rules, const Whole& whole, const KeyRange& 
     one.after = request.after;
     one.consistency = request.consistency;
     one.wants_token = request.wants_token;
-    submit(std::move(one),
-           [all, places = std::move(asked.places)](Reply&& reply) { all->take(reply, places); });
+    submit(std::move(one), [all, &joins, places = std::move(asked.places)](Reply&& reply) {
+      if (all->take(reply, places)) answer_gathered(all, joins);
+    });
   }
 }
 
@@ -134,9 +146,9 @@ bool can_cross(const RequestBody& body) {
 }
 
 void read_across(const KeyspaceRules& rules, Request&& request, Answer answer, const Submit& submit,
-                 const RequestLimits& limits) {
+                 JobQueue& joins, const RequestLimits& limits) {
   if (const DataRequest* list = list_in(request.body)) {
-    return read_parts(rules, *list, listed_range(*list), request, std::move(answer), submit,
+    return read_parts(rules, *list, listed_range(*list), request, std::move(answer), submit, joins,
                       limits);
   }
   const auto& range = std::get<RangeRequest>(request.body);
@@ -146,7 +158,7 @@ void read_across(const KeyspaceRules& rules, Request&& request, Answer answer, c
                               " because the range spans keyspaces with independent revisions. Read "
                               "each keyspace separately."));
   }
-  read_parts(rules, range, range.range, request, std::move(answer), submit, limits);
+  read_parts(rules, range, range.range, request, std::move(answer), submit, joins, limits);
 }
 
 }  // namespace capstan::node

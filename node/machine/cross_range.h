@@ -11,6 +11,7 @@
 #include "core/api/reply.h"
 #include "core/api/request.h"
 #include "core/util/limits.h"
+#include "node/machine/job_queue.h"
 #include "node/machine/requests.h"
 
 namespace capstan::node {
@@ -18,8 +19,8 @@ namespace capstan::node {
 // Can this be read so? Else who asks has to ask each keyspace by itself.
 bool can_cross(const RequestBody& body);
 
-// `submit` takes the parts, now.
+// `submit` takes the parts, now. Large parts are joined in `joins`.
 void read_across(const KeyspaceRules& rules, Request&& request, Answer answer, const Submit& submit,
-                 const RequestLimits& limits = {});
+                 JobQueue& joins, const RequestLimits& limits = {});
 
 }  // namespace capstan::node

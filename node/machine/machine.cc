@@ -133,6 +133,7 @@ void Machine::end_turn() {
   if (keyspaces_) handover_.follow_membership();
   if (keyspaces_) keyspaces_->end_turn();
   waits_.wake();
+  range_joins_.run_slice();
   groups_.end_turn(Mode::kAp);
   if (!keyspaces_) return;
   pending_.writes().advance(*log(), config_.engine.self,
@@ -351,6 +352,7 @@ void Machine::stop(std::move_only_function<void()> done) {
   stopping_ = true;
   lifecycle_->lifecycle().stop();
   waits_.stop();
+  range_joins_.stop();
   backups_.stop();
   removals_.stop();
   stop_done_ = std::move(done);

@@ -42,6 +42,7 @@
 #include "node/machine/cold_requests.h"
 #include "node/machine/group_table.h"
 #include "node/machine/handover.h"
+#include "node/machine/job_queue.h"
 #include "node/machine/lifecycle_driver.h"
 #include "node/machine/member_removals.h"
 #include "node/machine/pending_requests.h"
@@ -237,6 +238,7 @@ class Machine {
   PendingRequests pending_{config_.engine, {kPendingRequestsMax, config_.pending_bytes_max}};
   RequestLevels levels_{config_.consistency, config_.consistency_mode.value_or(config_.mode)};
   ColdRequests cold_{groups_};
+  JobQueue range_joins_{config_.engine.wants_turn};
   WaitQueue waits_{config_.engine.name};
   mutable std::shared_ptr<const Catalog> catalog_;
   mutable std::array<std::uint64_t, 4> catalog_sources_ = {};  // their versions

@@ -147,7 +147,7 @@ Sequencing Machine::start(Request&& request, Answer answer, RequestObserver* obs
   if (!misrouted)
     return admit(call, rule, std::move(request), std::move(done), waited.for_keyspace);
   if (misrouted->reason != Reason::kNotSupported || !can_cross(body)) return refuse(*misrouted);
-  read_across(snapshot->rules(), std::move(request), std::move(done), resubmit(),
+  read_across(snapshot->rules(), std::move(request), std::move(done), resubmit(), range_joins_,
               config_.engine.request_limits);
   return Sequencing::kNone;
 }

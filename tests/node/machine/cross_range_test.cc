@@ -4,6 +4,7 @@
 
 #include <algorithm>
 #include <map>
+#include <optional>
 #include <set>
 #include <string>
 #include <utility>
@@ -19,6 +20,7 @@ namespace {
 struct Groups {
   KeyspaceRules rules;
   std::map<GroupId, std::set<std::string>> keys;
+  JobQueue joins{nullptr};
 
   void put(const std::string& key) { keys[rules.of(key).group()].insert(key); }
 
@@ -60,7 +62,7 @@ struct Groups {
             names.push_back(std::get<std::string>(all[i].value));
           }
         },
-        [this](Request&& part, Answer answer) { submit(part, std::move(answer)); });
+        [this](Request&& part, Answer answer) { submit(part, std::move(answer)); }, joins);
     return names;
   }
 };
@@ -95,6 +97,46 @@ TEST_CASE("cross range: LIST in pieces names every key once, in order, whoever h
     }
     CHECK(found == wanted);
   }
+}
+
+TEST_CASE("cross range: a large sorted range is joined over several turns") {
+  constexpr int kRowsPerPart = 5000;
+  KeyspaceRules rules;
+  rules.set({.prefix = "b", .mode = Mode::kAp, .epoch = {2}});
+  std::set<std::pair<std::string, std::string>> expected;  // by value, then by key
+  const Submit submit = [&](Request&& part, Answer answer) {
+    Reply reply;
+    TxnResult& txn = reply.body.emplace<TxnResult>();
+    for (const RequestOp& op : std::get<TxnRequest>(part.body).success) {
+      RangeResult found;
+      for (int i = 0; i < kRowsPerPart; ++i) {
+        KeyValue& kv = found.kvs.emplace_back();
+        kv.key = std::get<RangeRequest>(op.op).range.key + std::to_string(10'000 + i);
+        kv.value = std::to_string(i / 500);
+        expected.emplace(kv.value, kv.key);
+      }
+      txn.responses.emplace_back().result = std::move(found);
+    }
+    answer(std::move(reply));
+  };
+  Request request;
+  RangeRequest& range = request.body.emplace<RangeRequest>();
+  range.range = {"a", "d"};
+  range.sort_target = SortTarget::kValue;
+  range.sort_order = SortOrder::kAscend;
+  bool wants_turn = false;
+  JobQueue joins([&](Micros) { wants_turn = true; });
+  std::optional<Reply> reply;
+  read_across(rules, std::move(request), [&](Reply&& got) { reply = std::move(got); }, submit, joins);
+  for (int turn = 0; turn < 3; ++turn) joins.run_slice();
+  CHECK_FALSE(reply.has_value());
+  SUBCASE("to its end") {
+    while (std::exchange(wants_turn, false)) joins.run_slice();
+  }
+  SUBCASE("until the node stops") { joins.stop(); }
+  REQUIRE(reply.has_value());
+  const auto value_and_key = [](const KeyValue& kv) { return std::pair(kv.value, kv.key); };
+  CHECK(std::ranges::equal(std::get<RangeResult>(reply->body).kvs, expected, {}, value_and_key));
 }
 
 }  // namespace capstan::node
