@@ -12,6 +12,7 @@
 #include <vector>
 
 #include "ap/engine/clock_guard.h"
+#include "ap/engine/engine.h"
 #include "core/api/reply_gate.h"
 #include "cp/engine/engine.h"
 #include "node/machine/machine.h"
