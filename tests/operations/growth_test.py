@@ -82,6 +82,11 @@ def runs_survive_a_crash_a_backup_and_a_join(cluster, placement):
     check(cluster.add(), placement, changes)
 
 
+def evict_unmapped_pages(path):
+    with open(path, "rb") as file:
+        os.posix_fadvise(file.fileno(), 0, 0, os.POSIX_FADV_DONTNEED)
+
+
 def http_pipeline(node, operations):
     """Sends all operations on one HTTP/1.1 connection before it reads a reply."""
     with socket.create_connection((HOST, node.port)) as connection:
@@ -95,15 +100,19 @@ def http_pipeline(node, operations):
             yield json.loads(replies.read(length))
 
 
-@node_case(MODES, flags=FLAGS)
-def pipelined_http_writes_do_not_overtake_one_that_waits_for_a_page(node, mode):
-    placement = DEFAULT_CP if mode == "cp" else DEFAULT_AP
-    fill(node, placement)
-    with open(node.store(placement) / "base.lmdb", "rb") as backend:
-        node.cluster.restart()  # mapped pages cannot be evicted
-        os.posix_fadvise(backend.fileno(), 0, 0, os.POSIX_FADV_DONTNEED)
+@node_case(["cp"], flags=FLAGS)  # an AP node maps all its values after a start
+def pipelined_http_writes_do_not_overtake_one_that_waits_for_a_page(node, _mode):
+    placement, count = DEFAULT_CP, 600
+    for number in range(count):  # large values share no page
+        node.redis("SET", key_of(placement, number), "v" * 100_000)
+    node.cluster.checkpoint()
+    backend = node.store(placement) / "base.lmdb"
+    node.cluster.stop()
+    evict_unmapped_pages(backend)
+    node.cluster.start()
     put = {"op": "put", "key": "hot"}
-    for number in range(0, KEYS, 300):
+    for number in range(count):
+        evict_unmapped_pages(backend)  # undoes the kernel's read-ahead
         cold_get = {"op": "get", "key": key_of(placement, number)}
         first, second = http_pipeline(node, [
             {"op": "txn", "success": [cold_get, put | {"value": "first"}]},
