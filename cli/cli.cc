@@ -355,7 +355,8 @@ int Cli::unreachable(const ApiAnswer& answer, bool is_write) const {
         reply.detail =
             "unknown: " + reply.detail +
             " The client stopped waiting, but the write may still be applied. Before retrying, "
-            "check with capstan get, or pass its --request-id to capstan outcome --of-request.";
+            "check with capstan get, or pass its --request-id to capstan outcome --of-request. "
+            "For a keyspace or member, use its list command.";
         code = kExitUnknown;
       }
       break;

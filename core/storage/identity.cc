@@ -37,7 +37,11 @@ std::string encoded(const Identity& identity) {
 }
 
 Result<Identity> decoded(ByteView bytes) {
-  const auto rotten = [] { return fail(ErrorCode::kCorrupt, "identity: checksum mismatch"); };
+  const auto rotten = [] {
+    return fail(ErrorCode::kCorrupt,
+                "identity: checksum mismatch. Restore the whole data directory, or move it away so "
+                "that the node rejoins its cluster");
+  };
   if (bytes.size() < kMagic.size() + sizeof(std::uint64_t) || !bytes.starts_with(kMagic)) {
     return rotten();
   }

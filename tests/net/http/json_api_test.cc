@@ -407,6 +407,16 @@ TEST_CASE("api: questions are asked with GET, and their numbers come in the quer
   CHECK(body_in(script.get("/api/v1/heal-report?epoch=3")).ends_with("\"epoch\":3}"));
 }
 
+TEST_CASE("api: a malformed epoch does not select the default keyspace") {
+  HttpScript script;
+  for (const std::string route : {"status", "ledger", "conflicts", "heal-report"}) {
+    for (const char* epoch : {"x", "3x", "-1", "99999999999999999999"}) {
+      CHECK(status_in(script.get("/api/v1/" + route + "?epoch=" + epoch)) == 400);
+    }
+  }
+  CHECK(script.handler.requests.empty());
+}
+
 TEST_CASE("api: a body nested without end is refused, not followed") {
   HttpScript script;
   for (const char* path : {"/api/v1/kv", "/v3/kv/txn", "/api/v1/lab"}) {
