@@ -74,13 +74,13 @@ void serve_query(DoorContext& context, HttpRequest&& http, HttpAnswer&& answer) 
   request.body = query->parse(http);
   request.caller = std::move(http.caller);
   request.consistency = *http.consistency;
-  request.epoch = {http.number("epoch", http.epoch->value)};
+  request.epoch = {http.number("epoch").value_or(http.epoch->value)};
   submit_api_request(context, std::move(request), std::move(answer));
 }
 
 void serve_heal_report(DoorContext& context, HttpRequest&& request, HttpAnswer&& answer) {
   context.admin.heal_report(relay_token(context.handler, request.caller),
-                            {request.number("epoch", 0)},
+                            {request.number("epoch").value_or(0)},
                             [answer = std::move(answer)](int status, std::string body) mutable {
                               answer({.status = status, .body = std::move(body)});
                             });

@@ -1,7 +1,6 @@
 #include "net/http/http_routes.h"
 
 #include <algorithm>
-#include <charconv>
 #include <nlohmann/json.hpp>
 #include <utility>
 #include <vector>
@@ -157,17 +156,15 @@ std::optional<Refusal> route_refusal(Handler& handler, RouteAccess access, const
   return handler.denied(caller, HashRequest{});
 }
 
-bool has_malformed_epoch_parameter(const HttpRequest& request) {
-  const std::string text(request.parameter("epoch").value_or(""));
-  if (text.empty() || !request.path.starts_with("/api/v1/")) return false;
-  std::uint64_t epoch = 0;
-  const auto [end, error] = std::from_chars(text.data(), text.data() + text.size(), epoch);
-  return error != std::errc() || end != text.data() + text.size();
-}
-
 std::optional<Refusal> input_refusal(const HttpRequest& request) {
-  if (has_malformed_epoch_parameter(request)) {
-    return Refusal{Reason::kInvalid, "the parameter epoch must be a number"};
+  if (request.path.starts_with("/api/v1/")) {
+    // A default for one of these would answer a different question. The paging parameters of the
+    // conflict log are not listed, because earlier releases accept any value for them.
+    for (const char* name : {"epoch", "replicas", "max_age_ms", "wait_ms"}) {
+      if (request.parameter(name).value_or("").empty() || request.number(name)) continue;
+      return Refusal{Reason::kInvalid,
+                     std::string("the parameter ") + name + " must be a non-negative integer"};
+    }
   }
   if (!request.epoch) {
     return Refusal{Reason::kInvalid, "Capstan-Epoch must be a number (0 matches any epoch)"};

@@ -541,9 +541,9 @@ void fields(auto& io, Is<Obstacle> auto& obstacle) {
 
 inline RequestBody session_query(const HttpRequest& http) {
   const auto number = [&](std::string_view name) {
-    return static_cast<int>(std::min<std::uint64_t>(http.number(name, 0), 1'000'000'000));
+    return static_cast<int>(std::min<std::uint64_t>(http.number(name).value_or(0), 1'000'000'000));
   };
-  const bool bounded = !http.parameter("max_age_ms").value_or("").empty();
+  const bool bounded = http.number("max_age_ms").has_value();
   return SessionRequest{.after = std::string(http.parameter("after").value_or("")),
                         .replicas = number("replicas"),
                         .age = bounded ? number("max_age_ms") * kMillisecond : -1,
@@ -573,7 +573,8 @@ void fields(auto& io, Is<BooksResult> auto& r) {
 }
 
 inline RequestBody conflicts_query(const HttpRequest& http) {
-  return ConflictsRequest{.after = http.number("after", 0), .limit = http.number("limit", 1000)};
+  return ConflictsRequest{.after = http.number("after").value_or(0),
+                          .limit = http.number("limit").value_or(1000)};
 }
 inline Get route(Type<ConflictsRequest>) {
   return {{"/api/v1/conflicts", RouteAccess::kReadAll, conflicts_query}};

@@ -87,11 +87,12 @@ std::vector<std::string_view> HttpRequest::parameters(std::string_view name) con
   return values;
 }
 
-std::uint64_t HttpRequest::number(std::string_view name, std::uint64_t otherwise) const {
+std::optional<std::uint64_t> HttpRequest::number(std::string_view name) const {
   const std::string_view digits = parameter(name).value_or("");
   std::uint64_t value = 0;
   const auto got = std::from_chars(digits.data(), digits.data() + digits.size(), value);
-  return got.ec == std::errc{} && got.ptr == digits.data() + digits.size() ? value : otherwise;
+  if (got.ec != std::errc{} || got.ptr != digits.data() + digits.size()) return std::nullopt;
+  return value;
 }
 
 HttpReply text_reply(int status, std::string body) {

@@ -50,7 +50,8 @@ struct HttpRequest {
   std::optional<std::string_view> parameter(std::string_view name) const;
   // The undecoded values of a parameter that can be repeated.
   std::vector<std::string_view> parameters(std::string_view name) const;
-  std::uint64_t number(std::string_view name, std::uint64_t otherwise) const;
+  // The value of a numeric parameter, or nullopt if it is absent, empty or malformed.
+  std::optional<std::uint64_t> number(std::string_view name) const;
 
   std::string method = {};
   std::string path = {};

@@ -417,6 +417,18 @@ TEST_CASE("api: a malformed epoch does not select the default keyspace") {
   CHECK(script.handler.requests.empty());
 }
 
+TEST_CASE("api: a malformed session condition is not reported as met") {
+  HttpScript script;
+  for (const std::string name : {"replicas", "max_age_ms", "wait_ms"}) {
+    for (const char* value : {"all", "2s", "-1"}) {
+      const std::string reply = script.get("/api/v1/session?" + name + "=" + value);
+      CHECK(status_in(reply) == 400);
+      CHECK(body_in(reply).contains(name));
+    }
+  }
+  CHECK(script.handler.requests.empty());
+}
+
 TEST_CASE("api: a body nested without end is refused, not followed") {
   HttpScript script;
   for (const char* path : {"/api/v1/kv", "/v3/kv/txn", "/api/v1/lab"}) {
