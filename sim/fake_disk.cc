@@ -159,19 +159,31 @@ void FakeDisk::next_group() {
     std::ranges::move(append.records, std::back_inserter(group));
     ++taken;
   }
-  const Result<std::uint64_t> position = wal_ ? wal_->append(group) : log.position + 1;
-  if (!position) return die(position.error());
   writing_ = true;
+  write_group(taken, std::move(group));
+}
+
+void FakeDisk::write_group(std::size_t appends, std::vector<Record> group) {
+  const Result<std::uint64_t> position = wal_ ? wal_->append(group) : log.position + 1;
+  if (!position) {
+    return retry_or_die(position.error(), [this, appends, g = std::move(group)]() mutable {
+      write_group(appends, std::move(g));
+    });
+  }
   if (wal_) ++unsealed_groups_;
-  after_stall(host_.write_time(), [this, taken, g = std::move(group), at = *position]() mutable {
-    finish_group(taken, std::move(g), at);
+  after_stall(host_.write_time(), [this, appends, g = std::move(group), at = *position]() mutable {
+    finish_group(appends, std::move(g), at);
   });
 }
 
 void FakeDisk::finish_group(std::size_t appends, std::vector<Record> group,
                             std::uint64_t position) {
+  if (Status s = wal_ ? wal_->sync() : Status(); !s) {
+    return retry_or_die(s.error(), [this, appends, g = std::move(group), position]() mutable {
+      finish_group(appends, std::move(g), position);
+    });
+  }
   writing_ = false;
-  if (Status s = wal_ ? wal_->sync() : Status(); !s) return die(s.error());
   if (host_.synced) host_.synced(group, position);
   if (!wal_) store(std::move(group));
   for (; appends > 0; --appends, appends_.pop_front()) {
@@ -186,7 +198,7 @@ void FakeDisk::seal() {
   writing_ = true;
   after_stall(host_.write_time(), [this] {
     writing_ = false;
-    if (Status s = wal_->seal(); !s) return die(s.error());
+    if (Status s = wal_->seal(); !s) return retry_or_die(s.error(), [this] { next_group(); });
     if (auto spares = wal_->prepare_spares(kSpareSegments); !spares) return die(spares.error());
     host_.count("log sealed");
     next_group();
@@ -212,6 +224,12 @@ void FakeDisk::next_job() {
     host_.post(std::move(job.done));
     next_job();
   });
+}
+
+void FakeDisk::retry_or_die(const Error& error, Completion retry) {
+  if (error.code != ErrorCode::kNoSpace) return die(error);
+  host_.count("WAL sync lacked space");
+  later(kSpaceRetry, std::move(retry));
 }
 
 // The node stops at the end of its turn. Nothing may touch the WAL until then.

@@ -74,7 +74,9 @@ class FakeDisk final : public Disk {
   // A timed disk with a log in memory, or with `wal` in `directory`.
   FakeDisk(Base& base, Host host) : base_(base), host_(std::move(host)) {}
   FakeDisk(Base& base, Host host, Directory& directory, std::unique_ptr<Wal> wal)
-      : base_(base), host_(std::move(host)), wal_(std::move(wal)), reader_(directory) {}
+      : base_(base), host_(std::move(host)), wal_(std::move(wal)), reader_(directory) {
+    wal_->enable_sync_retries();
+  }
   ~FakeDisk() override { *alive_ = false; }
 
   void append(std::vector<Record> records,
@@ -136,9 +138,12 @@ class FakeDisk final : public Disk {
   Status run(Queued& job);
 
   void next_group();
+  void write_group(std::size_t appends, std::vector<Record> group);
   void finish_group(std::size_t appends, std::vector<Record> group, std::uint64_t position);
   void seal();
   void next_job();
+  // Schedules `retry` if the error is a lack of space. Any other error ends the process.
+  void retry_or_die(const Error& error, Completion retry);
   void die(const Error& error);
   // Schedules `event` unless the disk is destroyed by then.
   void later(Micros delay, Completion event);

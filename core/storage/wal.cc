@@ -265,7 +265,7 @@ Status Wal::State::sync_active() {
   if (Status synced = active->sync(); !synced && !mutants::sync_error_ignored) {
     const bool may_retry = retries_syncs && synced.error().code == ErrorCode::kNoSpace;
     if (!may_retry) return give_up(synced.error());
-    may_be_dropped = true;
+    may_be_dropped = !mutants::retry_without_rewrite;
     return synced;
   }
   durable = last_group;

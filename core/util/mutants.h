@@ -11,6 +11,7 @@ inline bool sync_error_ignored = false;     // 33: what a failed sync has lost c
 inline bool watch_splits_revision = false;  // 37: two events of one transaction in two messages
 inline bool progress_early = false;         // 38: a progress message names what was not sent yet
 inline bool deleted_store_is_new = false;   // a deleted AP store opens as an intact, empty one
+inline bool retry_without_rewrite = false;  // a sync is retried without writing its groups again
 #else
 inline constexpr bool no_directory_sync = false;
 inline constexpr bool rot_cut_as_torn = false;
@@ -18,6 +19,7 @@ inline constexpr bool sync_error_ignored = false;
 inline constexpr bool watch_splits_revision = false;
 inline constexpr bool progress_early = false;
 inline constexpr bool deleted_store_is_new = false;
+inline constexpr bool retry_without_rewrite = false;
 #endif
 
 }  // namespace capstan::mutants

@@ -38,6 +38,7 @@ Faults::Faults(World& world, const Options& options, Counters& counters, Nodes& 
   offer(options.dying, "dying disk", &Faults::strike_dying_disk);
   offer(options.restart, "clean restart", &Faults::strike_restart);
   offer(options.sync_error, "sync error", &Faults::strike_sync_error);
+  offer(options.sync_no_space, "sync without space", &Faults::strike_sync_no_space);
   offer(options.no_space, "disk full", &Faults::strike_no_space);
   if (options.wipe) kinds_.emplace_back("wiped disk", [this] { strike_damage("wipe"); });
   if (options.rot) kinds_.emplace_back("rotten log", [this] { strike_damage("rot"); });
@@ -590,6 +591,11 @@ void Faults::strike_sync_error() {
   world_.after(some(100 * kMillisecond, kSecond), [&target] {
     if (!target.running()) target.start();
   });
+}
+
+void Faults::strike_sync_no_space() {
+  SimNode& target = nodes_.at(pick());
+  if (target.running()) target.deny_sync_space(world_.now() + some(100 * kMillisecond, kSecond));
 }
 
 void Faults::strike_no_space() {

@@ -134,6 +134,7 @@ class Faults {
   void strike_dying_disk();
   void strike_restart();
   void strike_sync_error();
+  void strike_sync_no_space();
   void strike_no_space();
   void strike_move();
   void strike_elections();

@@ -102,6 +102,7 @@ const Switch kSwitches[] = {
     CAPSTAN_SWITCH(node::mutants, request_ids_move_late),
     CAPSTAN_SWITCH(node::mutants, version_store_not_retried),
     CAPSTAN_SWITCH(node::mutants, orphan_ttl_unlisted),
+    CAPSTAN_SWITCH(mutants, retry_without_rewrite),
     {"30", &mutants::no_directory_sync},
     {"31", &mutants::rot_cut_as_torn},
     {"33", &mutants::sync_error_ignored},

@@ -45,6 +45,7 @@ const std::map<std::string, bool Options::*> kOptionFlags = {
     {"slow_process", &Options::slow_process},
     {"stall", &Options::stall},
     {"sync_error", &Options::sync_error},
+    {"sync_no_space", &Options::sync_no_space},
     {"upgrade", &Options::upgrade},
     {"vote_crash", &Options::vote_crash},
     {"win_cut", &Options::win_cut},

@@ -104,6 +104,8 @@ struct Options {
   bool duplicate = false;  // copies of running members start beside them
   bool upgrade = false;  // some members support only cluster version 1 until they restart
   bool sync_error = false, no_space = false;
+  // A WAL sync fails for lack of space and loses its pages. Never drawn.
+  bool sync_no_space = false;
   bool hole = false;    // CP
   bool damage = false;  // AP: of the base, where the node notices
   // CP: the last of the first members is one. What lies on one disk alone for a while, because the

@@ -345,6 +345,14 @@ void SimNode::fail_next_sync() {
   });
 }
 
+void SimNode::deny_sync_space(Micros until) {
+  fs_->set_hook([this, until](const test::FaultFs::Call& call) -> std::optional<Error> {
+    const bool is_wal_sync = call.op == test::FaultFs::Op::kSync && call.path.ends_with(".wal");
+    if (!is_wal_sync || world_.now() >= until || world_.rng.disk.chance(0.5)) return std::nullopt;
+    return Error{ErrorCode::kNoSpace, "fdatasync: No space left on device (injected)"};
+  });
+}
+
 void SimNode::heal_disk() {
   fs_->set_hook({});
   volume_.stalled_until = 0;

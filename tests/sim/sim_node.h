@@ -115,6 +115,8 @@ class SimNode final : public Node {
 
   // The process must end at that call, and must not believe its cache when it starts again.
   void fail_next_sync();
+  // Half of the syncs of WAL segments fail with ENOSPC until then.
+  void deny_sync_space(Micros until);
   // No stall, no error to come.
   void heal_disk();
   // From now on, a sync and a checkpoint each take at most a millisecond.
