@@ -478,7 +478,8 @@ TEST_CASE("as etcd: the metrics that people alert on") {
         "process_virtual_memory_bytes"}) {
     lines.push_back(once(name));
   }
-  walk_all(lines);
+  // Both stores use etcd's default. A shorter timeout lets a busy machine cause a second election.
+  walk_all(lines, {.flags = {"--election-timeout=1000"}});
 }
 
 TEST_CASE("as etcd: maintenance") {
