@@ -69,6 +69,8 @@ struct Loop::State {
 
   bool in_turn = false;
   Now turn_now;
+  std::size_t client_bytes = 0, previous_client_bytes = 0;  // read in this turn and in the last
+
   std::vector<TurnUser*> users;  // null: removed during this turn
   std::vector<Task> deferred;
   std::vector<std::shared_ptr<Flushable>> dirty;

@@ -169,6 +169,7 @@ void Loop::State::close_turn() {
   }
   flush_streams();
   if (!had_turn) return;
+  previous_client_bytes = std::exchange(client_bytes, 0);
   const Micros busy = micros_of(CLOCK_BOOTTIME) - began;
   for (TurnUser* user : users) user->turn_took(busy);
 }

@@ -97,8 +97,8 @@ void TcpStream::State::start_reading() {
         if (size > 0) {
           const ByteView bytes(buffer->base, static_cast<std::size_t>(size));
           self.counts.bytes_in += bytes.size();
-          const bool more = bytes.size() == buffer->len;
-          if (self.modest && more && self.loop.turn_is_long()) self.read_on_later();
+          if (self.modest) self.loop.client_bytes += bytes.size();
+          if (bytes.size() == buffer->len && self.must_yield(bytes.size())) self.read_on_later();
           if (self.tls) return self.read_tls(bytes);
           self.events->on_bytes(bytes);
           return;
@@ -115,6 +115,13 @@ void TcpStream::State::start_reading() {
         if (self.tls) return self.end_tls(why, text);
         self.fail(why, text);
       });
+}
+
+// Called after each read that has filled its buffer.
+bool TcpStream::State::must_yield(std::size_t bytes) {
+  if (modest) return loop.turn_is_long();
+  read_share.add(bytes, loop.turn_now.monotonic, Loop::clock().monotonic);
+  return read_share.is_used_up(loop.previous_client_bytes);
 }
 
 // There is more, but others wait, and so do the timers: it would be read on and on.

@@ -12,6 +12,7 @@
 #include <vector>
 
 #include "core/util/limits.h"
+#include "net/io/read_share.h"
 #include "net/io/tls_session.h"
 #include "net/io/uv_internal.h"
 #include "net/io/uv_tcp.h"
@@ -77,6 +78,7 @@ struct TcpStream::State : Flushable, std::enable_shared_from_this<TcpStream::Sta
   Phase phase = Phase::kOpen;
   bool reading = false;
   bool modest = false;
+  ReadShare read_share;  // unless `modest`
   bool paused = false;
   bool half_close = false;   // allowed
   bool wire_ended = false;   // with half_close: the socket is not read any more
@@ -109,6 +111,7 @@ struct TcpStream::State : Flushable, std::enable_shared_from_this<TcpStream::Sta
   void dialled(TcpHandle* connected);
   void start_reading();
   void stop_reading();
+  bool must_yield(std::size_t bytes);
   void read_on_later();
   void end_input();
   int descriptor() const;  // -1: none

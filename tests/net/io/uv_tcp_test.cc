@@ -207,7 +207,8 @@ TEST_CASE("tcp: what one turn writes is read as one piece") {
 
 TEST_CASE("tcp: a flood does not keep timers waiting until all of it is read") {
   Plain pair;
-  pair.server->be_modest();
+  SUBCASE("from a client") { pair.server->be_modest(); }
+  SUBCASE("from a member") {}
   pair.server->pause_reading();
   const std::string flood = pattern(6'000'000, 1);
   pair.client->write(std::string(flood));
