@@ -158,12 +158,12 @@ std::optional<Refusal> route_refusal(Handler& handler, RouteAccess access, const
 
 std::optional<Refusal> input_refusal(const HttpRequest& request) {
   if (request.path.starts_with("/api/v1/")) {
-    // A default for one of these would answer a different question. The paging parameters of the
-    // conflict log are not listed, because earlier releases accept any value for them.
-    for (const char* name : {"epoch", "replicas", "max_age_ms", "wait_ms"}) {
+    // A default for one of these would give a wrong answer. Parameters for waiting and paging are
+    // not listed, because earlier releases accept any value for them.
+    for (const std::string name : {"epoch", "replicas", "max_age_ms"}) {
+      if (name != "epoch" && request.path != "/api/v1/session") continue;
       if (request.parameter(name).value_or("").empty() || request.number(name)) continue;
-      return Refusal{Reason::kInvalid,
-                     std::string("the parameter ") + name + " must be a non-negative integer"};
+      return Refusal{Reason::kInvalid, "the parameter " + name + " must be a non-negative integer"};
     }
   }
   if (!request.epoch) {

@@ -146,8 +146,8 @@ bool Loop::State::turn_is_long() const {
   return in_turn && micros_of(CLOCK_BOOTTIME) - turn_now.monotonic >= kLongTurn;
 }
 
-// After the poll: all that was waiting has been read. An end_turn() may defer; that is for the next
-// turn, which set_alarm() starts at once.
+// After the poll: each ready stream has read its share. An end_turn() may defer; that is for the
+// next turn, which set_alarm() starts at once.
 void Loop::State::close_turn() {
   if (!deferred.empty()) {
     open_turn();

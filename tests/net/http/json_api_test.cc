@@ -419,7 +419,7 @@ TEST_CASE("api: a malformed epoch does not select the default keyspace") {
 
 TEST_CASE("api: a malformed session condition is not reported as met") {
   HttpScript script;
-  for (const std::string name : {"replicas", "max_age_ms", "wait_ms"}) {
+  for (const std::string name : {"replicas", "max_age_ms"}) {
     for (const char* value : {"all", "2s", "-1"}) {
       const std::string reply = script.get("/api/v1/session?" + name + "=" + value);
       CHECK(status_in(reply) == 400);
@@ -427,6 +427,14 @@ TEST_CASE("api: a malformed session condition is not reported as met") {
     }
   }
   CHECK(script.handler.requests.empty());
+}
+
+TEST_CASE("api: a query that earlier releases answered correctly is still served") {
+  for (const char* query : {"session?wait_ms=-3", "session?wait_ms=1.5", "books?replicas=x"}) {
+    HttpScript script;
+    script.get(std::string("/api/v1/") + query);
+    CHECK(script.handler.requests.size() == 1);
+  }
 }
 
 TEST_CASE("api: a body nested without end is refused, not followed") {
