@@ -56,6 +56,7 @@ TEST_CASE("AP auth: a keyspace in CP mode has the same users, and only root make
 TEST_CASE("AP auth: users made at one node count at every other, over each protocol") {
   const GuardedCluster cluster;
   CHECK(cluster.at("n2", {"put", "a/1", "v", "--user=alice:apw"}).exit == 0);
+  cluster.wait_converged();
   CHECK(cluster.at("n2", {"get", "b", "--user=alice:apw"}).exit == 8);
   CHECK(cluster.at("n3", {"get", "b", "--user=root:rpw"}).out == "of root\n");
   CHECK(cluster.at("n3", {"get", "a/1", "--user=alice:wrong"}).exit == 8);
@@ -63,6 +64,7 @@ TEST_CASE("AP auth: users made at one node count at every other, over each proto
   if (installed("/usr/bin/etcdctl")) {
     const auto etcdctl = [&](const std::string& line) { return cluster.etcdctl(2, line); };
     CHECK(etcdctl("--user=alice:apw put a/2 w") == "OK\n");
+    cluster.wait_converged();
     CHECK(etcdctl("--user=alice:apw get a/2") == "a/2\nw\n");
     CHECK(etcdctl("--user=alice:apw get b").contains("permission denied"));
     CHECK(etcdctl("get b").contains("user name is empty"));

@@ -2,6 +2,8 @@
 
 #include <doctest/doctest.h>
 
+#include <algorithm>
+#include <array>
 #include <memory>
 
 #include "tests/app/processes.h"
@@ -24,6 +26,14 @@ void replace(std::string& line, const std::string& what, const std::string& by) 
   for (std::size_t at; (at = line.find(what)) != std::string::npos;) {
     line.replace(at, what.size(), by);
   }
+}
+
+// Whether a node answers the line from its own state, which can lag behind the leader's.
+bool reads_locally(const Line& line) {
+  constexpr std::array kLocal{"member list", "member/list", "hashkv",
+                              "/metrics",    "/health",     "serializable"};
+  return line.goes_on ||
+         std::ranges::any_of(kLocal, [&](const char* part) { return line.what.contains(part); });
 }
 
 void walk(const Subject& store, const std::vector<Line>& lines, const Ground& ground) {
@@ -56,12 +66,12 @@ void walk(const Subject& store, const std::vector<Line>& lines, const Ground& gr
   for (const Line& line : lines) {
     CAPTURE(line.what);
     const std::string& address = store.addresses[asked++ % store.addresses.size()];
+    // After a linearizable read, the node has applied all earlier writes.
+    if (reads_locally(line)) said_by(address, kEtcdctl + ground.etcdctl + " get nothing");
     if (!line.goes_on) {
       CHECK(said_by(address, line.what) == line.says);
       continue;
     }
-    // A watch is local: first let this node have all that came before.
-    said_by(address, kEtcdctl + ground.etcdctl + " get nothing");
     CHECK(Beside(placed(line.what, address)).wait_for(line.says) == line.says);
   }
 }

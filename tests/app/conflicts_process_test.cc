@@ -71,6 +71,10 @@ TEST_CASE("heal-report: the writes of a cut add up, whatever became of them") {
     return report;
   };
   REQUIRE(cluster.run({"lab", "cut", "n1", "/", "n2,n3"}).exit == 0);
+  // A node reports its writes only for a partition that it has noticed.
+  for (const char* node : {"--node=n2", "--node=n3"}) {
+    cluster.expect_output({"status", "--json", node}, "\"reachable\":2,", 1000);
+  }
   CHECK(
       until({"n1 could not reach n2 n3", "accepted during the partition"}).out.contains("since "));
   cluster.run({"put", "k", "earlier", "--node=n1"});

@@ -24,6 +24,7 @@ void put_some(const TestCluster& cluster) {
   for (const char* key : {"a", "b", "c"}) {
     REQUIRE(cluster.run({"put", key, kMarker + key, "--node=n1"}).exit == 0);
   }
+  cluster.wait_converged();
 }
 
 void check_whole(TestCluster& cluster) {

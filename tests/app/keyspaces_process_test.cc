@@ -91,8 +91,10 @@ TEST_CASE("keyspaces: a cluster of --mode=ap has them, too, and what is in CP mo
   CHECK(contains(make({"keyspace", "list"}), "(default)  ap    lww    all    -           1\n"));
   make({"put", "bank/alice", "100"});
   make({"put", "note", "1", "--node=n2"});
+  cluster.expect_exactly({"get", "note", "--node=n1"}, "1\n", 1000);
   CHECK(contains(make({"keyspace", "create", "bank/", "--mode=cp"}), "bank/ is in cp mode"));
   make({"keyspace", "create", "likes/", "--mode=ap", "--merge=counter"});
+  for (const char* prefix : {"bank/", "likes/"}) cluster.wait_keyspace(prefix);
   for (const char* node : {"--node=n1", "--node=n2", "--node=n3"}) {
     CHECK(make({"get", "bank/alice", node}) == "100\n");
   }
@@ -121,6 +123,7 @@ TEST_CASE("keyspaces: a node of an AP cluster that lost its disk asks first whic
   // The log begins at the first.
   for (const std::size_t lost : {1U, 0U}) {
     CAPTURE(lost);
+    cluster.wait_keyspace("bank/");
     cluster.kill(lost);
     std::filesystem::remove_all(cluster.data_dir(lost));
     cluster.start(lost);
@@ -231,6 +234,7 @@ TEST_CASE("keyspaces: what keeps one from the other mode is listed, key by key")
 TEST_CASE("keyspaces: siblings keep one from CP mode, and are listed, unless a rule is declared") {
   const Shop shop;
   shop.make({"keyspace", "create", "wish/", "--mode=ap", "--siblings=latest"});
+  shop.cluster.wait_keyspace("wish/");
   shop.make({"redis", "mv.set", "cart/one", "tea"});
   shop.make({"lab", "cut", "n1", "/", "n2,n3"});
   for (const char* key : {"cart/a", "cart/b", "wish/a"}) {
@@ -296,6 +300,7 @@ TEST_CASE("keyspaces: Redis's clients go through the keys of all, and of those t
 TEST_CASE("keyspaces: what lost in a cut is listed, accounted for and restored, of all or of one") {
   const Shop shop;
   shop.make({"keyspace", "create", "seen/", "--mode=ap"});
+  shop.cluster.wait_keyspace("seen/");
   // A replica that has never reached its peers reports no partition before its first write.
   shop.make({"incr", "likes/0", "--node=n1"});
   CHECK(shop.cluster.redis_cli(0, "wait 2 20000") == "2\n");
@@ -304,6 +309,11 @@ TEST_CASE("keyspaces: what lost in a cut is listed, accounted for and restored, 
     shop.cluster.expect_output(args, part, 1000);
   };
   until({"heal-report"}, "n1 could not reach n2 n3");
+  // Each replica detects the partition separately.
+  for (const char* prefix : {"cart/", "seen/", "likes/"}) {
+    until({"keyspace", "show", prefix, "--json", "--node=n1"}, "\"reachable\":1,");
+    until({"keyspace", "show", prefix, "--json", "--node=n3"}, "\"reachable\":2,");
+  }
   // Each keyspace counts by itself: the first write of a node has the same id in both.
   for (const char* key : {"cart/7", "seen/7"}) {
     shop.make({"put", key, "earlier", "--node=n1"});
@@ -375,12 +385,14 @@ TEST_CASE(
   const RunResult done = shop.cluster.run({"switch-mode", "bank/", "--mode=ap"});
   INFO(done.out << done.err);
   CHECK(contains(done.out, "\nbefore   3         0       0        0\n"));
+  shop.cluster.wait_keyspace("bank/");
   CHECK(shop.at("n3", {"put", "bank/alice", "2"}).exit == 0);
   const RunResult back = shop.cluster.run_until_ok({"switch-mode", "bank/", "--mode=cp"});
   INFO(back.out << back.err);
   CHECK(contains(back.out, "\nbefore   1 "));
   CHECK(contains(back.out, "\nVersion vector at cutover: "));
 
+  shop.cluster.wait_keyspace("bank/");
   for (const char* node : {"n1", "n3"}) CHECK(shop.at(node, {"put", "bank/alice", "3"}).exit == 0);
   const std::string both = shop.cluster.run({"keyspace", "certificates", "bank/"}).out;
   INFO(both);

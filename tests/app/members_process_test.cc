@@ -80,8 +80,8 @@ TEST_CASE("nodes join by etcd's flags and by --join, are counted, and stay throu
   Newcomer n5("n5");
   n5.start(short_form(n5, cluster));
   wait_voters(cluster, cluster.address(0), 5);
-  const std::string members = cluster.run({"members", "--plain"}).out;
-  CHECK(contains(members, "n5\t" + n5.peer_address() + "\thttp://" + n5.address()));
+  const std::string row = "n5\t" + n5.peer_address() + "\thttp://" + n5.address();
+  cluster.expect_output({"members", "--plain"}, row, 2000);
 
   // A name that is taken is said before anything is written.
   Newcomer twin("n5");
@@ -178,8 +178,9 @@ TEST_CASE("as etcd: three nodes, their leader, and a fourth that never comes") {
           {kEtcdctl + "endpoint status --cluster | cut -d, -f5,6,10 | sort",
            " false, false, \n false, false, \n true, false, \n"},
           // Each of them is asked first, and so has heard of the key.
-          {"for i in 1 2 3; do " + all + "get k; done > /dev/null; " + kEtcdctl +
-               "endpoint hashkv --cluster --rev=2 | cut -d, -f2 | sort -u | wc -l",
+          {"for at in $(echo @@ | tr , ' '); do env ETCDCTL_API=3 /usr/bin/etcdctl "
+           "--endpoints=$at get k; done > /dev/null; " +
+               kEtcdctl + "endpoint hashkv --cluster --rev=2 | cut -d, -f2 | sort -u | wc -l",
            "1\n"},
           {kEtcdctl + "defrag --cluster | grep -c Finished", "3\n"},
           {"next=$(echo \"" + follower + "\" | cut -d' ' -f2 | tr -d ,); " + all +
@@ -237,6 +238,7 @@ TEST_CASE("ap: nodes join while all serve, and one that is removed leaves nothin
   for (const std::string& where : {at(n4), at(n5), "--endpoints=" + cluster.address(1)}) {
     cluster.expect_exactly({"get", "last", where}, "words\n", 300);
   }
+  cluster.expect_output({"status", "--node=n4", "--json", at(n4)}, "\"voters\":4,", 2000);
   CHECK(!contains(cluster.run({"members", "--plain", at(n4)}).out, "n1\t"));
 
   // All of it outlives a restart, with the flags of the first start.

@@ -227,6 +227,7 @@ TEST_CASE("etcd's own flags and environment start the same cluster") {
   const std::string at = "--endpoints=127.0.0.1:" + std::to_string(ports[0]);
   REQUIRE(run_capstan_until(0, {"put", "a", "b", at}, 1000).exit == 0);
   // n1 learned the others' client addresses from themselves: the list has only their peer ports
+  REQUIRE(run_capstan_until(3, {"get", "none", "--node=n3", at}, 1000).exit == 3);
   CHECK(run_capstan({"get", "a", "--node=n3", at}).out == "b\n");
 }
 
@@ -390,6 +391,8 @@ TEST_CASE("leases of etcdctl's in AP mode: granted, kept alive and revoked at an
   CHECK(becomes(1, "get service/a", "service/a\n10.0.0.1\n") == "service/a\n10.0.0.1\n");
   CHECK(cluster.etcdctl(1, "lease keep-alive --once " + id) ==
         "lease " + id + " keepalived with TTL(60)\n");
+  // The third node needs the key, and its revocation must not be concurrent with the keep-alive.
+  cluster.wait_converged();
   CHECK(
       contains(cluster.etcdctl(2, "lease timetolive --keys " + id), "attached keys([service/a])"));
   CHECK(cluster.etcdctl(2, "lease list") == "found 1 leases\n" + id + "\n");

@@ -11,6 +11,7 @@
 #include <chrono>
 #include <csignal>
 #include <cstdlib>
+#include <nlohmann/json.hpp>
 #include <ostream>
 
 namespace capstan::node {
@@ -88,6 +89,19 @@ bool wait_readable(int pipe, Clock::time_point deadline) {
   pollfd fd{pipe, POLLIN, 0};
   return left.count() > 0 && poll(&fd, 1, static_cast<int>(left.count())) > 0 &&
          (fd.revents & POLLIN) != 0;
+}
+
+// Whether the output of `status --json` shows `count` ready nodes that all reach each other.
+bool all_connected(const std::string& output, std::size_t count) {
+  const auto reply = nlohmann::json::parse(output, nullptr, false);
+  if (!reply.contains("nodes")) return false;
+  std::size_t connected = 0;
+  for (const nlohmann::json& node : reply.at("nodes")) {
+    const nlohmann::json& status = node.at("status");
+    const bool ready = status.at("lifecycle").at("ready").get<bool>();
+    if (ready && status.at("reachable").get<std::size_t>() == count) ++connected;
+  }
+  return connected == count;
 }
 
 }  // namespace
@@ -223,6 +237,20 @@ TestCluster::TestCluster(Mode mode, std::size_t nodes, std::vector<std::string> 
     nodes_[i] = std::make_unique<NodeProcess>(serve_args(i));
   }
   for (const auto& node : nodes_) node->require_ready();
+  const bool tls = std::ranges::any_of(
+      flags_, [](const std::string& flag) { return flag.starts_with("--cert-file="); });
+  if (nodes > 1 && !tls) wait_connected();
+}
+
+void TestCluster::wait_connected(const std::vector<std::string>& command) const {
+  const std::vector<std::string> args = combined(command, {"--json"});
+  const auto deadline = Clock::now() + kPatience;
+  RunResult last = run(args);
+  while (!all_connected(last.out, nodes_.size()) && Clock::now() < deadline) {
+    poll(nullptr, 0, 20);
+    last = run(args);
+  }
+  REQUIRE_MESSAGE(all_connected(last.out, nodes_.size()), last.out, last.err);
 }
 
 std::vector<std::string> TestCluster::serve_args(std::size_t i) const {

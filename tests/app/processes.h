@@ -134,6 +134,7 @@ struct ExtraNode {
 // Three nodes on free loopback ports with data in a directory of their own.
 class TestCluster {
  public:
+  // Calls wait_connected(), unless there is one node or clients need TLS flags.
   TestCluster(Mode mode, std::size_t nodes, std::vector<std::string> flags = {});
 
   // Starts node `i` (0 ..) on its old data, or anew; waits until it is ready.
@@ -148,6 +149,15 @@ class TestCluster {
   std::string endpoints() const;
   std::vector<std::string> serve_args(std::size_t i) const;
   std::string data_dir(std::size_t i) const;
+
+  // Waits until the status that `command` prints shows every node ready and reaching all others.
+  void wait_connected(const std::vector<std::string>& command = {"status"}) const;
+  // Waits until every node has opened the keyspace and reaches all of its other replicas.
+  void wait_keyspace(const std::string& prefix) const {
+    wait_connected({"keyspace", "show", prefix});
+  }
+  // Waits until all nodes hold the same writes in the default keyspace.
+  void wait_converged() const { expect_output({"status"}, "   converged", 3000); }
 
   // The index of the CP leader. The test fails if there is none.
   std::size_t leader() const;

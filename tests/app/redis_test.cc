@@ -355,6 +355,8 @@ TEST_CASE("redis: what both sides of a cut wrote comes together") {
   REQUIRE(becomes(2, "json.get d n", "5 ") == "5 ");
   CHECK(ask(0, "bounded.add stock 10") == "10 ");
   REQUIRE(becomes(2, "bounded.take stock 1", "9 ") == "9 ");  // has asked for some
+  // Neither side could spend rights that are still in transit.
+  cluster.wait_converged();
   REQUIRE(cluster.run({"lab", "cut", "n1", "/", "n2,n3"}).exit == 0);
   int taken = 0;
   for (const std::size_t node : {0u, 2u}) {
@@ -395,7 +397,7 @@ TEST_CASE("redis: what both sides of a cut wrote comes together") {
     CHECK(ask(node, "mv.get cart | tail -n +2") == "bread milk ");
     CHECK(ask(node, "flag.get f") == "1 ");
     CHECK(ask(node, "flag.get f disablewins") == "0 ");
-    CHECK(ask(node, "max.get top") == "7 ");
+    CHECK(becomes(node, "max.get top", "7 ") == "7 ");
     CHECK(ask(node, "bounded.get stock") == "0 0 ");
   }
   const std::string why = ask(0, "capstan explain k");

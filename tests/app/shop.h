@@ -15,6 +15,7 @@ struct Shop {
     make({"keyspace", "create", "bank/", "--mode=cp"});
     make({"keyspace", "create", "likes/", "--mode=ap", "--merge=counter"});
     make({"keyspace", "create", "cart/", "--mode=ap"});
+    for (const char* prefix : {"bank/", "likes/", "cart/"}) cluster.wait_keyspace(prefix);
   }
   void make(const std::vector<std::string>& args) const { cluster.expect_ok(args); }
   RunResult at(const std::string& node, std::vector<std::string> args) const {

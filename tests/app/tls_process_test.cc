@@ -236,6 +236,7 @@ TEST_CASE("tls: three nodes with TLS on both ports work in either mode, and meet
   for (const Mode mode : {Mode::kCp, Mode::kAp}) {
     CAPTURE(to_text(mode));
     TestCluster cluster(mode, 3, files.both_ports());
+    cluster.wait_connected(combined({"status"}, files.known()));
     CHECK(cluster.run_until_ok(combined({"put", "a", "1"}, files.known())).exit == 0);
     cluster.kill(2);
     CHECK(cluster.run_until_ok(combined({"put", "b", "2"}, files.known())).exit == 0);
@@ -263,6 +264,7 @@ TEST_CASE("tls: etcdctl with a certificate works on three nodes, and without one
   if (!installed("/usr/bin/etcdctl")) return;
   const Files files;
   const TestCluster cluster(Mode::kCp, 3, files.both_ports());
+  cluster.wait_connected(combined({"status"}, files.known()));
   CHECK(cluster.run_until_ok(combined({"put", "a", "1"}, files.known())).exit == 0);
   std::string all;
   for (std::size_t i = 0; i < 3; ++i)
@@ -320,6 +322,7 @@ TEST_CASE("tls: nodes join a cluster that has it, by --join and by etcd's flags"
 TEST_CASE("tls: nodes take a new authority's certificates from each other without a restart") {
   const Files files;
   TestCluster cluster(Mode::kCp, 3, files.both_ports());
+  cluster.wait_connected(combined({"status"}, files.known()));
   CHECK(cluster.run_until_ok(combined({"put", "a", "1"}, files.known())).exit == 0);
   test::Authority other("another authority");
   other.write(files.path("ca.pem"));

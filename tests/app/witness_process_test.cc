@@ -37,6 +37,8 @@ TEST_CASE("two nodes and a witness go on without any one of the three") {
   CHECK(cluster.run({"get", "k", "--stale", at(cluster, 2)}).exit == 4);
   CHECK(cluster.run({"get", "k", at(cluster, 2) + "," + cluster.address(0)}).out == "0\n");
 
+  // n1 can commit with only the witness, and n2 can take over only if it has caught up.
+  cluster.expect_ok({"get", "k", at(cluster, 1)});
   for (std::size_t gone = 0; gone < 3; ++gone) {
     const std::string value = std::to_string(gone + 1);
     cluster.kill(gone);
@@ -80,6 +82,8 @@ TEST_CASE(
   cluster.expect_output({"status", "--node=n1", "--json"}, "\"voters\":3,", 2000);
   const RunResult second = cluster.run({"members", "add", "127.0.0.1:9", "--as-witness"});
   CHECK(contains(second.err, "already has a witness"));
+  // n1 can commit with only the witness, and n2 can take over only if it has caught up.
+  cluster.expect_ok({"get", "k", at(cluster, 1)});
   cluster.kill(0);
   CHECK(cluster.run_until_ok({"put", "k", "1", at(cluster, 1)}).exit == 0);
 

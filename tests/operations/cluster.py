@@ -432,6 +432,9 @@ class Cluster:
                 self.nodes[0].cli("keyspace", "create", placement.prefix,
                                   f"--mode={placement.mode}")
         self.wait_ready()
+        for placement in self.placements:
+            if placement.is_keyspace:
+                self.wait_connected(placement)
         if self._auth:
             self.enable_auth()
 
@@ -479,9 +482,9 @@ class Cluster:
             node.wait_ready()
             wait_until(lambda: serves(node), f"{node} to serve all keyspaces")
 
-    def wait_connected(self):
+    def wait_connected(self, placement=None):
         nodes = self.running()
-        wait_until(lambda: all(node.status()["reachable"] >= len(nodes) for node in nodes),
+        wait_until(lambda: all(node.status(placement)["reachable"] >= len(nodes) for node in nodes),
                    "the nodes to reach each other")
 
     def wait_voters(self):

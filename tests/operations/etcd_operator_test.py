@@ -115,6 +115,7 @@ def a_killed_leader_is_replaced_long_before_the_election_timeout():
             node.flags.append("--election-timeout=50000")
             node.restart()
             node.wait_ready()
+        cluster.wait_connected()
         leader = cluster.leader()
         leader.kill()
         eventually_equal(lambda: cluster.running()[0].redis("SET", "k", "v"), "OK", seconds=20)
