@@ -93,10 +93,8 @@ inline constexpr std::size_t kWatchBytesMax = 192 * 1024 * 1024;  // about 200,0
 inline constexpr std::size_t kWatchAnswersMax = 200'000;  // of one stream, not taken by its reader
 inline constexpr Micros kWatchProgressInterval = 600 * kSecond;  // of quiet, if asked for
 
-// Compaction: what the keeper looks at in one go, of changes and about of bytes; each may cost a
-// page to be written
+// Compaction: the changes that one transaction erases; each may cost a page to be written
 inline constexpr std::size_t kSweepChanges = 8 * 1024;
-inline constexpr std::size_t kSweepBytes = 8 * 1024 * 1024;
 
 // Disk
 inline constexpr std::size_t kWalSegmentBytes = 64 * 1024 * 1024;

@@ -57,10 +57,12 @@ void Compactor::sweep() {
   if (!progress().under_way()) return;
   slice_running_ = true;
   const auto after = std::make_shared<Mvcc::Sweep>();
+  const std::size_t rows = ctx_.config.sweep_changes;
+  const Mvcc::SweepBudget budget{.changes = SweepBatch::kChanges / kSweepChanges * rows,
+                                 .rows = rows};
   ctx_.disk.amend(
-      [from = progress(), changes = ctx_.config.sweep_changes,
-       after](const BaseView& base) -> Result<std::vector<Change>> {
-        Result<Mvcc::SweepSlice> slice = Mvcc::sweep_slice(base, from, {.changes = changes});
+      [from = progress(), budget, after](const BaseView& base) -> Result<std::vector<Change>> {
+        Result<Mvcc::SweepSlice> slice = Mvcc::sweep_slice(base, from, budget);
         if (!slice) return std::unexpected(slice.error());
         *after = slice->after;
         return std::move(slice->changes);

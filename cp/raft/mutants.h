@@ -79,6 +79,7 @@ enum class Mutant {
   kFullWindowSilent = 97,         // a leader with a full window does not ask for a lost reply
   kLargeProbe = 98,               // every probe repeats a large entry
   kTimeoutIgnoresSize = 99,       // a large message is repeated as early as a small one
+  kSweepDescends = 100,           // a sweep erases a change before the row that it replaced
 };
 
 struct Mutants {

@@ -48,6 +48,7 @@
 #include "cp/state/command.h"
 #include "cp/state/expiry_clock.h"
 #include "cp/state/history.h"
+#include "cp/state/sweep_batch.h"
 #include "datatypes/expiry.h"
 #include "datatypes/request_budget.h"
 #include "engine/key_events.h"
@@ -69,13 +70,16 @@ class Mvcc {
     Revision swept;   // passes up to here are complete
     Revision target;  // of the pass under way; swept: none is
     Place next;       // where it goes on
+    // The batch that begins at `next`, and the number of its erased rows. Neither is stored.
+    std::shared_ptr<const SweepBatch> batch = {};
+    std::size_t erased = 0;
     bool under_way() const { return target != swept; }
   };
   static constexpr ByteView kSweepKey = "cp/sweep";  // where the base keeps it, in Space::kMeta
-  // What one slice of it may look at.
   struct SweepBudget {
-    std::size_t changes = kSweepChanges;
-    std::size_t bytes = kSweepBytes;  // about: a change is read whole
+    std::size_t changes = SweepBatch::kChanges;  // read for one batch
+    std::size_t bytes = SweepBatch::kBytes;      // likewise
+    std::size_t rows = kSweepChanges;            // erased by one slice
   };
   struct SweepSlice {
     Sweep after;

@@ -1,5 +1,6 @@
 // Compaction: forgetting, and removing what is forgotten.
 #include <algorithm>
+#include <memory>
 #include <optional>
 #include <string>
 #include <tuple>
@@ -7,7 +8,6 @@
 #include <vector>
 
 #include "core/util/check.h"
-#include "cp/raft/mutants.h"
 #include "cp/state/mvcc.h"
 
 namespace capstan::cp {
@@ -34,16 +34,6 @@ Mvcc::Sweep decode_sweep(ByteView bytes) {
   sweep.next = read_place(in);
   CAPSTAN_ASSERT(in.done());
   return sweep;
-}
-
-Result<std::optional<std::string>> row_of(const BaseView& base, Space space, ByteView key) {
-  std::optional<std::string> found;
-  const Status scanned = base.scan(space, key, [&](ByteView at, ByteView value) {
-    if (at == key) found = value;
-    return false;
-  });
-  if (!scanned) return std::unexpected(scanned.error());
-  return found;
 }
 
 }  // namespace
@@ -74,52 +64,25 @@ void Mvcc::begin_sweep(Revision target) {
 
 Result<Mvcc::SweepSlice> Mvcc::sweep_slice(const BaseView& base, const Sweep& from,
                                            SweepBudget budget) {
-  CAPSTAN_ASSERT(from.under_way());
-  SweepSlice slice{from, {}};
-  const auto erase = [&](Space space, std::string key) {
-    slice.changes.push_back({space, std::move(key), std::nullopt});
-  };
-  struct Deleted {
-    Place place;
-    std::string key;
-  };
-  std::vector<Deleted> deleted;
-  bool complete = true;
-  const Status walked =
-      base.scan(Space::kHistory, history_key(from.next), [&](ByteView at, ByteView bytes) {
-        const Place place = read_history_key(at);
-        if (place.revision > from.target.value) return false;
-        if (budget.changes == 0 || budget.bytes == 0) {
-          slice.after.next = place;
-          return complete = false;
-        }
-        --budget.changes;
-        budget.bytes -= std::min(budget.bytes, bytes.size());
-        const ChangeView change = decode_change(bytes);
-        if (change.prev && place.revision > from.swept.value) {
-          erase(Space::kHistory, history_key(change.prev));
-        }
-        const bool goes =
-            place.revision < from.target.value || Mutants::on(Mutant::kCompactionDropsNewestDelete);
-        if (!change.head && goes) deleted.push_back({place, std::string(change.key)});
-        return true;
-      });
-  if (!walked) return std::unexpected(walked.error());
-  for (auto& [place, key] : deleted) {
-    erase(Space::kHistory, history_key(place));
-    const Result<std::optional<std::string>> gone = row_of(base, Space::kGone, key);
-    if (!gone) return std::unexpected(gone.error());
-    if (!*gone) continue;
-    Reader in(**gone);
-    if (read_tip(in).at == place) erase(Space::kGone, std::move(key));
+  CAPSTAN_ASSERT(from.under_way() && budget.rows > 0);
+  Sweep after = from;
+  if (!after.batch) {
+    Result<SweepBatch> batch = SweepBatch::collect(
+        base, {from.next, from.swept, from.target, budget.changes, budget.bytes});
+    if (!batch) return std::unexpected(batch.error());
+    after.batch = std::make_shared<const SweepBatch>(*std::move(batch));
   }
-  if (complete) slice.after.swept = from.target;
-  slice.changes.push_back({Space::kMeta, std::string(kSweepKey), encode(slice.after)});
-  const auto place_of = [](const Change& change) { return std::tie(change.space, change.key); };
-  std::ranges::sort(slice.changes, {}, place_of);
-  const auto twice = std::ranges::unique(slice.changes, {}, place_of);
-  slice.changes.erase(twice.begin(), twice.end());
-  return slice;
+  after.erased = std::min(after.batch->size(), from.erased + budget.rows);
+  Result<std::vector<Change>> changes = after.batch->erase(base, from.erased, after.erased);
+  if (!changes) return std::unexpected(changes.error());
+  if (after.erased == after.batch->size()) {
+    const std::optional<Place> next = after.batch->next();
+    after = {next ? from.swept : from.target, from.target, next.value_or(from.next)};
+  }
+  changes->push_back({Space::kMeta, std::string(kSweepKey), encode(after)});
+  std::ranges::sort(*changes, {},
+                    [](const Change& change) { return std::tie(change.space, change.key); });
+  return SweepSlice{std::move(after), *std::move(changes)};
 }
 
 }  // namespace capstan::cp

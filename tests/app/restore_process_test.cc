@@ -144,7 +144,10 @@ TEST_CASE("a majority is lost: the member that is left becomes a new cluster") {
   }
   // All of it has reached n3, before the others go.
   REQUIRE(cluster.run({"get", "k19", "--node=n3"}).out == "v19\n");
-  for (std::size_t i = 0; i < 3; ++i) cluster.kill(i);
+  // Without n1, a commit proves that n3 has synced all earlier entries.
+  cluster.kill(0);
+  cluster.expect_ok({"put", "k", "v", "--endpoints=" + cluster.address(2)});
+  for (std::size_t i = 1; i < 3; ++i) cluster.kill(i);
   NewNode fresh;
   const std::string from = "--from-data-dir=" + cluster.data_dir(2);
   CHECK(restore(fresh, from) == Exit{0, "writes that were not replicated to it are lost"});

@@ -152,7 +152,7 @@ TEST_CASE("compaction: reads, digests and events do not depend on how far each h
         (rng.chance(0.5) ? eager : lazy).checkpoint();
       } else if (dice < 17) {
         if (lazy.mvcc.sweep_state().under_way()) {
-          lazy.sweep({.changes = 1 + rng.below(5)});
+          lazy.sweep({.changes = 1 + rng.below(20), .rows = 1 + rng.below(5)});
         } else if (lazy.mvcc.facts().compacted > lazy.mvcc.sweep_state().swept) {
           lazy.begin_sweep();
         }
