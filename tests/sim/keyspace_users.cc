@@ -35,7 +35,7 @@ void note_store(auto& origin, const Reply& reply) {
 KeyspaceUsers::KeyspaceUsers(Cluster& cluster)
     : cluster_(cluster),
       rng_(cluster.world.rng.keyspaces),
-      drops_(rng_.chance(0.3)),
+      drops_(rng_.chance(0.3) && !cluster.options.orphaned_ttls),
       siblings_(rng_.chance(0.5) ? SiblingRule::kLatest : SiblingRule::kKeep),
       registers_(cluster, {kPrefixes.begin(), kPrefixes.end()}) {}
 
@@ -91,7 +91,7 @@ void KeyspaceUsers::node_turned(int node) {
 void KeyspaceUsers::change(SimNode& node) {
   using Action = KeyspaceRequest::Action;
   KeyspaceRequest change;
-  const std::size_t which = rng_.below(kPrefixes.size());
+  const std::size_t which = cluster_.options.orphaned_ttls ? 0 : rng_.below(kPrefixes.size());
   change.rule.prefix = kPrefixes[which];
   const KeyspaceRule* there = node.machine()->rules().find(change.rule.prefix);
   change.action = there == nullptr ? Action::kCreate : drops_ ? Action::kDrop : Action::kSwitch;
@@ -106,8 +106,15 @@ void KeyspaceUsers::change(SimNode& node) {
   if (changes_ % 2 == 0) change.rule.types = ~KeyTypes();  // each by its name
   change.rule.siblings = changes_ % 8 == 7 ? SiblingRule::kRefuse : siblings_;
   const bool returns = change.action == Action::kSwitch && change.rule.mode == Mode::kCp;
-  if (returns && cluster_.options.mode == Mode::kCp && rng_.chance(0.6)) {
+  const bool keeps_orphans = cluster_.options.orphaned_ttls;
+  if (keeps_orphans && there != nullptr && !returns) return;
+  if (returns && cluster_.options.mode == Mode::kCp && (keeps_orphans || rng_.chance(0.6))) {
     change.rule.without = away_from(node);
+    // Only a member that is cut off has many orphans.
+    const auto is_connected = [&](MemberId member) {
+      return node.machine()->cp_engine()->raft().connected(member);
+    };
+    if (keeps_orphans && std::ranges::all_of(change.rule.without, is_connected)) return;
     leaves_out_ = true;
   }
   if (leaves_out_ && there != nullptr &&
@@ -188,7 +195,8 @@ void KeyspaceUsers::write(SimNode& node, std::size_t which) {
 
 // A string or a set that ends soon, or long after all this.
 void KeyspaceUsers::write_ending(SimNode& node) {
-  const std::string key = kPrefixes[rng_.below(kPrefixes.size())] + std::to_string(++writes_);
+  const std::size_t which = cluster_.options.orphaned_ttls ? 2 : rng_.below(kPrefixes.size());
+  const std::string key = kPrefixes[which] + std::to_string(++writes_);
   const bool soon = !cluster_.options.clock && rng_.chance(0.5);
   const Micros lasts = soon ? rng_.between(100 * kMillisecond, 3 * kSecond) : kLasts;
   const std::string ms = std::to_string(lasts / kMillisecond);
@@ -205,7 +213,8 @@ void KeyspaceUsers::write_ending(SimNode& node) {
     if (!good(reply)) return;
     note_store(origins_.at(key), reply);
     lives_[key] = {asked, lasts, reply.epoch};
-    if (lasts == kLasts && writes_ % 3 == 0) persist_later(node, key);
+    const bool persists = writes_ % 3 == 0 || cluster_.options.orphaned_ttls;
+    if (lasts == kLasts && persists) persist_later(node, key);
   });
 }
 
@@ -521,6 +530,26 @@ std::string KeyspaceUsers::check_lives(const std::vector<int>& members) {
   return {};
 }
 
+// Moves the keys of the inner keyspace to AP mode and back, if the outer one has orphans.
+void KeyspaceUsers::rewrite_inner_keys(const std::vector<int>& members) {
+  using enum KeyspaceRequest::Action;
+  const int node = members[0];
+  const KeyspaceRule* outer = machine(node)->rules().find(kPrefixes[0]);
+  if (outer == nullptr || machine(node)->log()->keyspaces().parked(*outer) == 0) return;
+  for (const Mode mode : {Mode::kAp, Mode::kCp}) {
+    KeyspaceRequest request{.action = mode == Mode::kAp ? kCreate : kSwitch,
+                            .rule = {.prefix = kPrefixes[2], .mode = mode}};
+    if (mode == Mode::kAp) request.rule.merge = MergeRule::kLww;
+    request.rule.siblings = siblings_;
+    const std::optional<Reply> reply = cluster_.ask(node, request, 10 * kSecond);
+    if (!cluster_.within(60 * kSecond, [&] { return alike(members); })) {
+      return cluster_.world.fail("keyspaces", "the inner keyspace does not finish its switch");
+    }
+    if (!reply || !good(*reply)) return;
+  }
+  cluster_.counters.add("keys rewritten below orphans");
+}
+
 // All that can be; the rest is listed.
 void KeyspaceUsers::merge_orphans(int node) {
   using Action = KeyspaceRequest::Action;
@@ -568,6 +597,7 @@ std::string KeyspaceUsers::check(const std::vector<int>& members) {
   }
   if (faults.members().removed() && !faults.members().skipped_handover())
     cluster_.counters.add("keyspaces checked after a handover");
+  if (leaves_out_ && options.orphaned_ttls) rewrite_inner_keys(members);
   if (leaves_out_) merge_orphans(members[0]);
   const auto any = [&] { return members[rng_.below(members.size())]; };
   for (const auto& [key, epoch] : acknowledged_) {

@@ -71,6 +71,7 @@ class KeyspaceUsers {
   void later();
   void change(SimNode& node);
   std::vector<MemberId> away_from(SimNode& node);
+  void rewrite_inner_keys(const std::vector<int>& members);
   void merge_orphans(int node);
   void write(SimNode& node, std::size_t which);
   void write_ending(SimNode& node);

@@ -33,6 +33,7 @@ const std::map<std::string, bool Options::*> kOptionFlags = {
     {"no_space", &Options::no_space},
     {"one_way", &Options::one_way},
     {"ordered", &Options::ordered},
+    {"orphaned_ttls", &Options::orphaned_ttls},
     {"pause", &Options::pause},
     {"replace", &Options::replace},
     {"restart", &Options::restart},

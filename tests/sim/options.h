@@ -85,6 +85,7 @@ struct Options {
   bool salvage_crash = false;  // AP: a power loss follows the restore of salvaged rows; never drawn
   bool cold_rows = false;      // the page cache keeps losing the rows; never drawn
   bool held_retries = false;   // increments are retried often, behind quorum reads; never drawn
+  bool orphaned_ttls = false;  // an inner keyspace rewrites keys with orphaned TTLs; never drawn
   int spares = 0;          // machines beyond the first members
   bool backups = false;    // CP: somebody takes them
   bool auth = false;       // CP: some keys are guarded, and who may do what changes
