@@ -141,6 +141,7 @@ struct DiskThread::Shared {
   std::uint64_t released = 0;
   std::uint64_t retained = 0;
   Clock::time_point unsynced_since, last_write, last_space_check;
+  Status last_sync;  // close() reports a failure, after it has joined both threads
 
   // Shared by the pieces of one snapshot. The loop sets it when it drops them, so that a piece
   // that does not fit stops blocking the queue.
@@ -200,7 +201,8 @@ void DiskThread::Shared::disk_loop() {
     wal_busy_since = 0;
   }
   if (unsynced && options.durability == Durability::kInterval) {  // these writes were acknowledged
-    if (Status synced = wal->sync(); !synced) disk_failed("closing the WAL", synced.error());
+    last_sync = wal->sync();
+    if (!last_sync) return;
   }
   // A full disk may leave the last group without its seal; it was not acknowledged without a sync.
   fitted("closing the WAL", wal->seal());
@@ -495,6 +497,7 @@ void DiskThread::close() {
   shared_->keeper_wakes.notify_all();
   shared_->disk.join();
   shared_->keeper.join();
+  if (!shared_->last_sync) disk_failed("closing the WAL", shared_->last_sync.error());
 }
 
 void DiskThread::deliver() {
