@@ -316,13 +316,17 @@ TEST_CASE("capstan lease: granted, kept, shown, ended, and over by itself after 
   CHECK(cluster.run({"lease", "grant", "soon"}).exit == 2);
   CHECK(contains(cluster.run({"lease", "reboke"}).err, "did you mean revoke?"));
 
+  // The short lease may expire during the restart, so a long one shows that leases survive it.
+  const std::string long_id = cluster.expect_ok({"lease", "grant", "600"}).substr(0, 16);
+  REQUIRE(cluster.run({"put", "lasting", "up", "--lease=" + long_id}).exit == 0);
   const RunResult brief = cluster.run({"lease", "grant", "2"});
   const std::string short_id = brief.out.substr(0, 16);
   REQUIRE(cluster.run({"put", "brief", "up", "--lease=" + short_id}).exit == 0);
   cluster.crash_and_restart({0, 1, 2});
   wait_serving(cluster, 3);
-  CHECK(cluster.run({"lease", "keep-alive", short_id, "--once"}).exit == 0);
+  CHECK(cluster.run({"lease", "keep-alive", long_id, "--once"}).out == long_id + "\t600 s\n");
   CHECK(cluster.run_until(3, {"get", "brief"}).exit == 3);
+  CHECK(cluster.run({"get", "lasting"}).out == "up\n");
 }
 
 TEST_CASE("etcdctl move-leader: each member in turn, and no write fails meanwhile") {
