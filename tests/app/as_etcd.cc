@@ -36,6 +36,16 @@ bool reads_locally(const Line& line) {
          std::ranges::any_of(kLocal, [&](const char* part) { return line.what.contains(part); });
 }
 
+// Whether the line proposes a membership change. etcd replies to a change before its Raft module
+// marks it as applied, and silently drops another change that arrives in between. A committed write
+// closes that window. Deleting a missing key is such a write, and it does not change the revision.
+bool changes_members(const Line& line) {
+  constexpr std::array kVerbs{"add", "promote", "remove", "update"};
+  return std::ranges::any_of(kVerbs, [&](const std::string& verb) {
+    return line.what.contains("member " + verb) || line.what.contains("member/" + verb);
+  });
+}
+
 void walk(const Subject& store, const std::vector<Line>& lines, const Ground& ground) {
   CAPTURE(store.name);
   std::string all;
@@ -68,6 +78,7 @@ void walk(const Subject& store, const std::vector<Line>& lines, const Ground& gr
     const std::string& address = store.addresses[asked++ % store.addresses.size()];
     // After a linearizable read, the node has applied all earlier writes.
     if (reads_locally(line)) said_by(address, kEtcdctl + ground.etcdctl + " get nothing");
+    if (changes_members(line)) said_by(address, kEtcdctl + ground.etcdctl + " del nothing");
     if (!line.goes_on) {
       CHECK(said_by(address, line.what) == line.says);
       continue;

@@ -194,9 +194,13 @@ const parts = {
     const found = async () => (await cluster.memberList({})).members.filter((m) => m.ID === member.ID)
       .map((m) => [m.name, m.peerURLs]);
     say('added', member.isLearner, await found(), await refused(cluster.memberPromote({ ID: member.ID })));
+    // A write separates membership changes; see changes_members() in as_etcd.cc.
+    await client.delete().key('nothing');
     await cluster.memberUpdate({ ID: member.ID, peerURLs: ['http://127.0.0.1:2'] });
     say('updated', await found());
+    await client.delete().key('nothing');
     await cluster.memberRemove({ ID: member.ID });
+    await client.delete().key('nothing');
     say('removed', await found(), await refused(cluster.memberRemove({ ID: member.ID })));
   },
 

@@ -204,28 +204,22 @@ def maintenance(c):
         len(c.disarm_alarm(me.id)))
 
 
-def insist(call, *args):
-    """etcd forgets a change of members that its leader meets before it has applied the last one."""
-    for _ in range(5):
-        try:
-            return call(*args)
-        except etcd3.exceptions.ConnectionTimeoutError:
-            pass
-    return call(*args)
-
-
 def members(c):
     """Of three, which go on when a fourth is added that never comes."""
     say('members', len(list(c.members)),
         all(m.name and m.peer_urls and m.client_urls for m in c.members))
+    c.delete('nothing')  # separates membership changes; see changes_members() in as_etcd.cc
     say('known', refused(c.add_member, next(c.members).peer_urls))
     say('no url', refused(c.add_member, ['nonsense']))
+    c.delete('nothing')
     new = c.add_member(['http://127.0.0.1:1'])
     say('added', new.name, list(new.peer_urls), list(new.client_urls), len(list(c.members)))
-    c.timeout = 4  # there is no answer to what is forgotten
-    insist(new.update, ['http://127.0.0.1:2'])
+    c.delete('nothing')
+    new.update(['http://127.0.0.1:2'])
     say('updated', [list(m.peer_urls) for m in c.members if m.id == new.id])
-    insist(new.remove)
+    c.delete('nothing')
+    new.remove()
+    c.delete('nothing')
     say('removed', len(list(c.members)), refused(new.remove))
 
 
