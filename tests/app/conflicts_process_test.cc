@@ -62,6 +62,7 @@ TEST_CASE("heal-report: the writes of a cut add up, whatever became of them") {
   CHECK(cluster.run({"heal-report", "0"}).exit == 2);
   cluster.redis_cli(0, "set k before");
   REQUIRE(cluster.redis_cli(0, "wait 2 20000") == "2\n");
+  cluster.wait_confirmed();
   const auto until = [&](std::initializer_list<const char*> parts) {
     RunResult report;
     for (int i = 0; i < 1000; ++i) {

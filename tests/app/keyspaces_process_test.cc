@@ -304,6 +304,7 @@ TEST_CASE("keyspaces: what lost in a cut is listed, accounted for and restored, 
   // A replica that has never reached its peers reports no partition before its first write.
   shop.make({"incr", "likes/0", "--node=n1"});
   CHECK(shop.cluster.redis_cli(0, "wait 2 20000") == "2\n");
+  shop.cluster.wait_confirmed({"keyspace", "show", "likes/"});
   shop.make({"lab", "cut", "n1", "/", "n2,n3"});
   const auto until = [&](const std::vector<std::string>& args, const std::string& part) {
     shop.cluster.expect_output(args, part, 1000);

@@ -91,17 +91,23 @@ bool wait_readable(int pipe, Clock::time_point deadline) {
          (fd.revents & POLLIN) != 0;
 }
 
-// Whether the output of `status --json` shows `count` ready nodes that all reach each other.
-bool all_connected(const std::string& output, std::size_t count) {
-  const auto reply = nlohmann::json::parse(output, nullptr, false);
-  if (!reply.contains("nodes")) return false;
-  std::size_t connected = 0;
-  for (const nlohmann::json& node : reply.at("nodes")) {
-    const nlohmann::json& status = node.at("status");
-    const bool ready = status.at("lifecycle").at("ready").get<bool>();
-    if (ready && status.at("reachable").get<std::size_t>() == count) ++connected;
+// Repeats `command` until it prints `count` nodes whose status satisfies `holds`.
+void wait_for_status(const TestCluster& cluster, const std::vector<std::string>& command,
+                     std::size_t count, const auto& holds) {
+  const auto all_hold = [&](const RunResult& result) {
+    const auto reply = nlohmann::json::parse(result.out, nullptr, false);
+    return reply.contains("nodes") && reply.at("nodes").size() == count &&
+           std::ranges::all_of(reply.at("nodes"),
+                               [&](const auto& node) { return holds(node.at("status")); });
+  };
+  const std::vector<std::string> args = combined(command, {"--json"});
+  const auto deadline = Clock::now() + kPatience;
+  RunResult last = cluster.run(args);
+  while (!all_hold(last) && Clock::now() < deadline) {
+    poll(nullptr, 0, 20);
+    last = cluster.run(args);
   }
-  return connected == count;
+  REQUIRE_MESSAGE(all_hold(last), last.out, last.err);
 }
 
 }  // namespace
@@ -243,14 +249,16 @@ TestCluster::TestCluster(Mode mode, std::size_t nodes, std::vector<std::string> 
 }
 
 void TestCluster::wait_connected(const std::vector<std::string>& command) const {
-  const std::vector<std::string> args = combined(command, {"--json"});
-  const auto deadline = Clock::now() + kPatience;
-  RunResult last = run(args);
-  while (!all_connected(last.out, nodes_.size()) && Clock::now() < deadline) {
-    poll(nullptr, 0, 20);
-    last = run(args);
-  }
-  REQUIRE_MESSAGE(all_connected(last.out, nodes_.size()), last.out, last.err);
+  wait_for_status(*this, command, nodes_.size(), [this](const nlohmann::json& status) {
+    return status.at("lifecycle").at("ready") == true && status.at("reachable") == nodes_.size();
+  });
+}
+
+void TestCluster::wait_confirmed(const std::vector<std::string>& command) const {
+  wait_for_status(*this, command, nodes_.size(), [](const nlohmann::json& status) {
+    return std::ranges::all_of(status.at("peers"),
+                               [](const nlohmann::json& peer) { return peer.at("lacks") == 0; });
+  });
 }
 
 std::vector<std::string> TestCluster::serve_args(std::size_t i) const {

@@ -158,6 +158,9 @@ class TestCluster {
   }
   // Waits until all nodes hold the same writes in the default keyspace.
   void wait_converged() const { expect_output({"status"}, "   converged", 3000); }
+  // Waits until the status that `command` prints shows no peer as lacking a write. A heal report
+  // counts the writes that no heartbeat has confirmed, and WAIT can return before the heartbeat.
+  void wait_confirmed(const std::vector<std::string>& command = {"status"}) const;
 
   // The index of the CP leader. The test fails if there is none.
   std::size_t leader() const;
