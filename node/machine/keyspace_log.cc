@@ -29,7 +29,7 @@ KeyspaceLog::KeyspaceLog(const EngineConfig& config, const Lifecycle& lifecycle,
       table_(table),
       begun_(std::move(begun)) {
   look();
-  is_read_ = !in_use_ && own_.members().was_told();
+  is_read_ = !in_use_ && has_cluster_member_list();
 }
 
 void KeyspaceLog::begin_turn() {
@@ -47,11 +47,25 @@ void KeyspaceLog::tick() {
 void KeyspaceLog::end_turn() {
   look();
   if (!is_read_) {
-    const bool is_settled = own_.members().was_told() && lifecycle_.record().founding;
-    const Micros waited = table_.now().monotonic - *since_;
-    is_read_ = in_use_ ? knows_rules() : is_settled || waited >= kToldWithin;
+    has_waited_ = table_.now().monotonic - *since_ >= kToldWithin;
+    is_read_ = in_use_ ? knows_rules() : has_cluster_member_list() && lifecycle_.record().founding;
   }
   own_.set_rules_unknown(in_use_ && !is_read_);
+}
+
+// The stored list of a new disk may come from the node's flags alone.
+bool KeyspaceLog::has_cluster_member_list() const {
+  const ap::Members& members = own_.members();
+  if (!lifecycle_.record().new_disk || mutants::own_member_list_trusted) return members.was_told();
+  return members.peers().empty() || members.known_to_any();
+}
+
+// An isolated empty node stays available. Once it has found its cluster, its replica holds requests
+// until it is filled. They wait here instead, because their route can change meanwhile.
+bool KeyspaceLog::assumes_no_log() const {
+  return has_waited_ && !in_use_ &&
+         (lifecycle_.gate(table_.default_group().id) != Lifecycle::Gate::kWait ||
+          mutants::routed_before_fill);
 }
 
 // ---- Its beginning ------------------------------------------------------------------------------
@@ -59,7 +73,9 @@ void KeyspaceLog::end_turn() {
 void KeyspaceLog::look() {
   const ap::LogFounder& founder = own_.members().group().log_founder();
   using enum ap::LogFounder::Stage;
-  saw_it_unused_ = saw_it_unused_ || (founder.member && founder.stage != kInUse);
+  // Every member has confirmed a sealed log. An isolated node can propose one on its own.
+  saw_it_unused_ = saw_it_unused_ || founder.stage == kSealed ||
+                   (mutants::log_proposal_trusted && founder.member && founder.stage == kWanted);
   if (founder.stage == kInUse && !std::exchange(in_use_, true)) {
     // Without a member nothing is agreed on, so it goes on. One that joins the cluster may come
     // late, and so does one that was a member before it lost its disk.
@@ -162,13 +178,13 @@ bool KeyspaceLog::can_answer(const RequestBody& body) const {
   Touched touched(kNone);
   std::visit(touched, body);
   // One that was removed refuses all, and will never read it.
-  return is_read_ || own_.members().standing() == ap::Standing::kRemoved ||
+  return is_read() || own_.members().standing() == ap::Standing::kRemoved ||
          (keyspace == nullptr && touched.rule() == nullptr &&
           !(in_use_ && is_lease_request(body)) && !std::holds_alternative<SessionRequest>(body));
 }
 
 std::expected<Wait, Refusal> KeyspaceLog::wait_for(const Request& request) {
-  if (is_read_ && !has_log_) {
+  if (is_read() && !has_log_) {
     auto no = own_.denied(request.caller, request.body);
     if (!no && own_.members().present().size() > kMembersMax) {
       no = {Reason::kNotSupported, "refused: keyspaces support at most " +
@@ -179,8 +195,8 @@ std::expected<Wait, Refusal> KeyspaceLog::wait_for(const Request& request) {
     own_.want_log();
   }
   // A request that came before the node knew that there is no log may now have to ask for one.
-  const auto is_over = [this, was_read = is_read_](const Request& waiting) {
-    return !holds(waiting.body) || (!was_read && is_read_ && !has_log_);
+  const auto is_over = [this, was_read = is_read()](const Request& waiting) {
+    return !holds(waiting.body) || (!was_read && is_read() && !has_log_);
   };
   const bool changes = std::holds_alternative<KeyspaceRequest>(request.body);
   const char* why = changes ? " has not yet formed the Raft group that manages keyspaces. "

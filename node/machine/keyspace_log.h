@@ -15,7 +15,8 @@
 // alone and adds the others one by one. A single lost disk can then stop the log permanently.
 //
 // Invariants: all first voters start from the same configuration. An empty store takes part in no
-// bootstrap once the log is in use. A committed entry names the voters by then.
+// bootstrap once the log is in use. A committed entry names the voters by then. A node's own member
+// list on a new disk and its own proposal of a log are no evidence that the cluster has none.
 #pragma once
 
 #include <cstdint>
@@ -44,10 +45,10 @@ class KeyspaceLog {
   // It may have keyspaces, as far as this node has heard.
   bool in_use() const { return in_use_; }
   // Does this node know which keyspaces there are?
-  bool is_read() const { return is_read_; }
+  bool is_read() const { return is_read_ || assumes_no_log(); }
   // Has this to wait? Then wait_for() says how long.
   bool holds(const RequestBody& body) const {
-    return (!is_read_ || std::holds_alternative<KeyspaceRequest>(body)) && !can_answer(body);
+    return (!is_read() || std::holds_alternative<KeyspaceRequest>(body)) && !can_answer(body);
   }
   std::expected<Wait, Refusal> wait_for(const Request& request);
 
@@ -64,6 +65,8 @@ class KeyspaceLog {
   void begin(std::unique_ptr<Store> store);
   void excuse_removed_voters();
   void put_into_use();
+  bool has_cluster_member_list() const;
+  bool assumes_no_log() const;
   bool knows_rules() const;
   bool has_everybody() const;
   bool misses_founder() const;
@@ -82,6 +85,7 @@ class KeyspaceLog {
   bool has_log_ = false, in_use_ = false;
   bool saw_it_unused_ = false;    // so every keyspace was created with this node
   bool is_read_ = false;          // as far as it says which keyspaces there are
+  bool has_waited_ = false;       // the wait for a peer's member list has timed out
   std::optional<Micros> since_;   // the first turn
   cp::Engine* engine_ = nullptr;  // owned by the table
   InternalRequests requests_;     // for a change of members

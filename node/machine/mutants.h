@@ -34,6 +34,11 @@ CAPSTAN_NODE_MUTANT(removed_voter_awaited);   // it waits for a voter that was r
 CAPSTAN_NODE_MUTANT(log_bootstrapped_twice);  // the first voters repeat it on empty disks
 CAPSTAN_NODE_MUTANT(first_voters_unlogged);   // no entry names the first voters
 
+// A node that has lost the keyspace list
+CAPSTAN_NODE_MUTANT(own_member_list_trusted);  // it does not wait for a peer after a restart
+CAPSTAN_NODE_MUTANT(log_proposal_trusted);     // its own proposal proves that the log is new
+CAPSTAN_NODE_MUTANT(routed_before_fill);       // requests wait in the default keyspace's replica
+
 // Orphans and misrouted writes
 CAPSTAN_NODE_MUTANT(orphan_ttl_dropped);      // an excluded member does not report its TTLs
 CAPSTAN_NODE_MUTANT(orphan_delete_dropped);   // nor its delete of another member's orphan

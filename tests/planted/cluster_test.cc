@@ -13,6 +13,7 @@
 #include "node/machine/mutants.h"
 #include "tests/sim/ap_scenarios.h"
 #include "tests/sim/cold_row_scenarios.h"
+#include "tests/sim/empty_node_scenarios.h"
 #include "tests/sim/keyspace_scenarios.h"
 #include "tests/sim/level_scenarios.h"
 #include "tests/sim/redelivery_scenarios.h"
@@ -47,6 +48,14 @@ TEST_CASE("cluster mutants: an AP cluster bootstraps exactly one Raft group") {
                          [] { return disk_is_lost_during_log_creation(0, kSecond, true); });
   check_scenario_catches(node::mutants::log_bootstrapped_twice, first_voters_lose_log);
   check_scenario_catches(node::mutants::log_founder_removed, sole_log_voter_is_removed);
+}
+
+TEST_CASE("cluster mutants: an empty node waits for the keyspace list") {
+  check_scenario_catches(node::mutants::own_member_list_trusted,
+                         [] { return empty_node_restarts(false); });
+  check_scenario_catches(node::mutants::log_proposal_trusted,
+                         [] { return empty_node_proposes_log(true); });
+  check_scenario_catches(node::mutants::routed_before_fill, empty_node_finds_cluster);
 }
 
 TEST_CASE("cluster mutants: a replica with salvaged writes confirms no fence") {

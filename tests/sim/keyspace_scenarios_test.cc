@@ -2,6 +2,8 @@
 
 #include <doctest/doctest.h>
 
+#include "tests/sim/empty_node_scenarios.h"
+
 namespace capstan::sim {
 namespace {
 
@@ -37,6 +39,14 @@ TEST_CASE("keyspaces: a Raft group that was in use is never bootstrapped again")
 
 TEST_CASE("keyspaces: the only voter of a new Raft group cannot be removed") {
   CHECK(sole_log_voter_is_removed() == "");
+}
+
+TEST_CASE("keyspaces: an empty node waits for the keyspace list") {
+  CHECK(empty_node_restarts(false) == "");
+  CHECK(empty_node_restarts(true) == "");
+  CHECK(empty_node_proposes_log(false) == "");
+  CHECK(empty_node_proposes_log(true) == "");
+  CHECK(empty_node_finds_cluster() == "");
 }
 
 TEST_CASE("keyspaces: a salvaged key moves into a new CP keyspace") {

@@ -1,0 +1,110 @@
+// A member of an AP cluster loses its disk, and with it the keyspace list. Each scenario returns
+// its violation, or "".
+#pragma once
+
+#include <doctest/doctest.h>
+
+#include <cstdint>
+#include <optional>
+#include <string>
+#include <variant>
+
+#include "tests/sim/quiet_cluster.h"
+
+namespace capstan::sim {
+
+// The CP keyspace k/ holds the key k/a. Node 0 has just started and reaches no member. Its disk is
+// empty, or a copy from before the keyspace.
+class EmptyNodeCluster : public QuietCluster {
+ public:
+  // The messages that reach node 0. Each stage includes the earlier ones.
+  enum class Stage : std::uint8_t { kLifecycle, kGossip, kRaft };
+
+  explicit EmptyNodeCluster(bool from_copy = false) : QuietCluster(Mode::kAp) {
+    SimNode& node = cluster.node(0);
+    const auto copy = node.back_up();
+    REQUIRE(insist(1, change(KeyspaceRequest::Action::kCreate, "k/", Mode::kCp)));
+    REQUIRE(reaches_mode(1, "k/", Mode::kCp));
+    REQUIRE(insist(1, PutRequest{.key = "k/a", .value = "v"}));
+    cluster.wait(5 * kSecond);
+    set_links(&Network::block);
+    node.crash(false);
+    from_copy ? node.restore(copy) : node.wipe();
+    node.start();
+  }
+
+  void reconnect(Stage stage) {
+    if (cluster.net->blocked(0, 1)) set_links(&Network::unblock);
+    cluster.net->drop = [stage](int, int to, const node::PeerMessage& message) {
+      return to == 0 && ((stage < Stage::kGossip && std::holds_alternative<ap::Message>(message)) ||
+                         (stage < Stage::kRaft && std::holds_alternative<cp::Message>(message)));
+    };
+  }
+  void learn_founding() {
+    reconnect(Stage::kLifecycle);
+    REQUIRE(cluster.within(kPatience, [&] {
+      return cluster.node(0).machine()->lifecycle().record().founding.has_value();
+    }));
+  }
+
+  // Reads and writes k/a on node 0, which then receives gossip, and later the Raft log.
+  std::string check_routing() {
+    std::string violation;
+    int replies = 0;
+    const auto check = [&](const Reply& reply) {
+      ++replies;
+      if (reply.outcome != Outcome::kFailed && reply.mode == Mode::kAp) {
+        violation = "the default keyspace serves a CP key";
+      }
+    };
+    cluster.node(0).submit(RangeRequest{.range = {"k/a", ""}}, check);
+    cluster.node(0).submit(PutRequest{.key = "k/a", .value = "w"}, check);
+    reconnect(Stage::kGossip);
+    cluster.wait(kSecond);
+    reconnect(Stage::kRaft);
+    REQUIRE(cluster.within(kPatience, [&] { return replies == 2; }));
+    return becomes_ready(0) && has_key(0, "k/a") ? violation : "the node does not recover";
+  }
+
+ private:
+  void set_links(void (Network::*change_link)(int, int)) {
+    for (const int peer : {1, 2}) {
+      (*cluster.net.*change_link)(0, peer);
+      (*cluster.net.*change_link)(peer, 0);
+    }
+  }
+};
+
+// The node restarts with the member list that it has stored itself.
+inline std::string empty_node_restarts(bool knows_founding) {
+  EmptyNodeCluster world;
+  if (knows_founding) world.learn_founding();
+  world.cluster.wait(100 * kMillisecond);
+  world.cluster.node(0).crash(false);
+  world.cluster.node(0).start();
+  return world.check_routing();
+}
+
+// A client asks the isolated node for a keyspace, so the node proposes a Raft group.
+inline std::string empty_node_proposes_log(bool from_copy) {
+  EmptyNodeCluster world(from_copy);
+  world.cluster.wait(2 * kSecond);
+  const KeyspaceRequest create =
+      QuietCluster::change(KeyspaceRequest::Action::kCreate, "other/", Mode::kCp);
+  const std::optional<Reply> reply = world.cluster.ask(0, create, 10 * kSecond);
+  REQUIRE((reply && reply->outcome == Outcome::kFailed));
+  world.reconnect(EmptyNodeCluster::Stage::kGossip);
+  world.cluster.wait(3 * kSecond);
+  return world.check_routing();
+}
+
+// Requests arrive when the node has found its cluster, but has not received its member list.
+inline std::string empty_node_finds_cluster() {
+  EmptyNodeCluster world;
+  world.cluster.wait(2 * kSecond);
+  world.learn_founding();
+  world.cluster.wait(2 * kTick);
+  return world.check_routing();
+}
+
+}  // namespace capstan::sim
