@@ -187,6 +187,8 @@ class Generator:
         words = [name, *make()]
         if rng.random() < 0.03 and len(words) > 1 and words[:2] != [b"zadd", b"lex"]:
             position = rng.randrange(1, len(words))
+            if words[1] == b"lex":  # another key can have unequal scores
+                position = max(position, 2)
             words[position:position + rng.randrange(2)] = [rng.choice(_INVALID)]
         elif rng.random() < 0.005 and len(words) > 2:
             words.pop()

@@ -172,6 +172,8 @@ def expect(words, ours):
         return _expect_estimate(words, ours)
     if name in _ALL_ELEMENTS:
         return _expect_sample(words, ours)
+    if words[:2] == [b"memory", b"USAGE"]:  # Redis reports an expired key until it is accessed
+        return [[b"exists", words[2]], words], lambda _, theirs: _same_shape(ours, theirs)
     if name.endswith(b"scan"):  # COUNT is a hint, and Redis must finish in one call too
         words = [b"1000000" if word == b"10000" else word for word in words]
     compare = _COMPARISONS.get(name, _same_scores if name.startswith((b"z", b"bz")) else _equal)
