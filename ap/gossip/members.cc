@@ -220,12 +220,17 @@ void Members::receive(MemberId from, const Group& theirs) {
   // Nobody adds itself. One that joins knows nobody yet, and hears everybody. So does
   // an empty replica whose configured peers have all been removed.
   const auto is_removed = [&](MemberId id) { return lists_as_removed(theirs, id); };
-  const bool has_only_successors = !mutants::contacts_kept && !known_to_any() && !peers().empty() &&
-                                   std::ranges::all_of(peers(), is_removed) &&
-                                   replica_.trimmed().empty();
-  if (group_.find(from) == nullptr && standing() != Standing::kJoining && !has_only_successors) {
-    return;
-  }
+  const bool has_only_successors =
+      !known_to_any() && !peers().empty() && std::ranges::all_of(peers(), is_removed);
+  // If only some were removed, the others may be empty too. It then accepts a full member's list.
+  const auto was_replaced = [&](MemberId id) { return is_removed(id) && !replica_.met(id); };
+  const GroupMember* sender = theirs.find(from);
+  const bool is_successor =
+      sender != nullptr && sender->standing == Standing::kMember && !grown() &&
+      std::ranges::any_of(peers(), was_replaced);
+  const bool is_outdated = (has_only_successors || is_successor) && replica_.trimmed().empty() &&
+                           !mutants::contacts_kept;
+  if (group_.find(from) == nullptr && standing() != Standing::kJoining && !is_outdated) return;
   if (lists_as_removed(group_, from)) return receive_from_removed(from, theirs);
   const Standing before = standing();
   const bool news = group_.merge(theirs);

@@ -31,13 +31,26 @@ bool PeerTable::set_reachable(MemberId id, bool reachable) {
 bool PeerTable::accept_actor(MemberId id, const Actor& actor, std::uint64_t ready_number) {
   Peer& peer = peers_.at(id);
   if (peer.actor != actor) {
-    if (is_earlier_actor(id, actor)) return false;
+    if (is_earlier_actor(id, actor)) {
+      if (std::exchange(peer.refused_actor, actor) != actor) peer.refused_beats = 0;
+      ++peer.refused_beats;
+      return false;
+    }
     if (peer.actor.node) peer.earlier_actors.insert(peer.actor);
     peer.actor = actor;
     peer.actor_since = ready_number;
   }
   peer.heard = true;
+  peer.refused_beats = 0;
   return true;
+}
+
+std::optional<Actor> PeerTable::displaced_actor(MemberId id) const {
+  constexpr std::uint64_t kLateBeatsMax = 8;
+  const Peer& peer = at(id);
+  const bool runs =
+      peer.refused_beats > kLateBeatsMax && peer.refused_actor.node != peer.actor.node;
+  return runs ? std::optional(peer.refused_actor) : std::nullopt;
 }
 
 bool PeerTable::is_overtaken(MemberId id, const Beat& beat) const {

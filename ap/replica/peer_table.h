@@ -6,6 +6,9 @@
 // Late messages of the previous actor are therefore refused. A replica that accepted such a write
 // in time has it in its version vector, and passes it on from there.
 //
+// Two disks of one member have no order, so the refused actor can be the one that runs. Its
+// heartbeats then keep arriving, and it is told to take a new incarnation.
+//
 // Invariant: a peer never returns to an earlier actor.
 #pragma once
 
@@ -37,6 +40,9 @@ class PeerTable {
     // The Ready number by which all that was accepted from its earlier actors is durable.
     std::uint64_t actor_since = 0;
     std::set<Actor> earlier_actors;
+    // The last heartbeats in a row that came from one earlier actor.
+    Actor refused_actor;
+    std::uint64_t refused_beats = 0;
     Claim claim;
     std::uint64_t ahead_hash = 0, past_lives = 0;  // as in Beat
   };
@@ -55,8 +61,10 @@ class PeerTable {
 
   // Returns whether this changes the state of a known peer.
   bool set_reachable(MemberId id, bool reachable);
-  // Takes the actor of a heartbeat. Returns false, and changes nothing, for an earlier actor.
+  // Takes the actor of a heartbeat. Returns false for an earlier actor.
   bool accept_actor(MemberId id, const Actor& actor, std::uint64_t ready_number);
+  // An earlier actor on another disk that still sends heartbeats, while the current one is silent.
+  std::optional<Actor> displaced_actor(MemberId id) const;
   // Whether a later heartbeat of the same actor has arrived first.
   bool is_overtaken(MemberId id, const Beat& beat) const;
   void record(MemberId id, const Beat& beat);

@@ -211,6 +211,10 @@ Beat Replica::beat(MemberId to) const {
     // The peer concludes from `you` that no more writes of its earlier actors will appear here.
     const bool durably_known = all_durable || journal_.is_persisted(peer->actor_since);
     if (durably_known && !expects_earlier_writes(peer->actor)) out.you = peer->actor;
+    // A higher incarnation makes the peer take a new actor in check_actor().
+    if (const auto old = peers_.displaced_actor(to); old && !mutants::displaced_actor_kept) {
+      out.you = {old->node, old->incarnation + 1};
+    }
     if (peer->past_lives == out.past_lives) causal_.abbreviate(out);
   }
   return out;

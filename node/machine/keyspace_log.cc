@@ -254,15 +254,19 @@ std::optional<Refusal> KeyspaceLog::refusal(const MemberChangeRequest& change) c
   if (!engine_) return {};
   const cp::Config& config = engine_->raft().config();
   const auto is_there = [this](MemberId voter) {
-    return voter == config_.self || engine_->raft().connected(voter);
+    const cp::Raft& raft = engine_->raft();
+    const bool is_self = voter == config_.self;
+    const auto standing = is_self ? raft.standing() : raft.standing_of(voter);
+    return (is_self || raft.connected(voter)) &&
+           (standing != cp::Standing::kImpaired || mutants::empty_voter_counted);
   };
   if (!config.is_voter(change.member) || cp::has_quorum(config, is_there)) return {};
   return Refusal{
       Reason::kTooFewStarted,
       "refused: removing a member from a cluster with keyspaces requires a quorum, which " +
           config_.name +
-          " cannot reach. Nothing changed. Retry on the majority side, start more members, or use "
-          "--force, which may lose the CP keyspaces."};
+          " cannot reach. A member that is rebuilding does not count. Nothing changed. Retry on "
+          "the majority side, start more members, or use --force, which may lose the CP keyspaces."};
 }
 
 // Who comes to the group, or leaves it for good, does so in the log, too. Those who leave go first:

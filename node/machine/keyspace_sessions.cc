@@ -49,7 +49,8 @@ void KeyspaceSessions::begin(SessionRequest wish, Groups groups, const Caller& c
   if (!after) return answer(ap::no_token());
   // With outdated rules, a request for AP keys can turn out to read CP keys.
   const cp::Engine* log = table_.log();
-  const bool is_outdated = log != nullptr && after->known > log->keyspaces().last_epoch();
+  const bool is_outdated = log != nullptr ? after->known > log->keyspaces().last_epoch()
+                                          : !mutants::token_cut_without_log;
   if ((groups == Groups::kOfToken && !is_outdated) || mutants::cp_session_ignored) {
     after->cp_revision = {};
   }

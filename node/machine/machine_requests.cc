@@ -249,11 +249,13 @@ Sequencing Machine::dispatch(Call& call, const KeyspaceRule& rule, Request&& req
     return Sequencing::kNone;
   }
   if (const auto* change = std::get_if<MemberChangeRequest>(&request.body)) {
-    auto why = keyspace_log_ ? keyspace_log_->refusal(*change) : std::nullopt;
-    if (!why && keyspaces_) why = keyspaces_->refusal(*change);
-    if (why) return answer_here(refused(*why));
+    const auto guard = [this](const MemberChangeRequest& asked) {
+      auto why = keyspace_log_ ? keyspace_log_->refusal(asked) : std::nullopt;
+      return !why && keyspaces_ ? keyspaces_->refusal(asked) : why;
+    };
+    if (const auto why = guard(*change)) return answer_here(refused(*why));
     if (change->action == MemberChangeRequest::Action::kRemove) {
-      removals_.submit(std::move(request), std::move(answer));
+      removals_.submit(std::move(request), std::move(answer), guard);
       return Sequencing::kNone;
     }
   }

@@ -6,6 +6,7 @@
 #include "ap/gossip/members.h"
 #include "core/util/trace.h"
 #include "cp/engine/engine.h"
+#include "node/machine/mutants.h"
 
 namespace capstan::node {
 namespace {
@@ -26,6 +27,7 @@ bool has_ap_keyspaces(const KeyspaceRules& rules) {
 struct MemberRemovals::Removal {
   Request request;
   Answer answer;
+  Guard guard;
   Member member;
   Micros since = 0, deadline = 0;
   bool may_hold_writes = false, responded = false, begun = false;
@@ -33,7 +35,7 @@ struct MemberRemovals::Removal {
   std::optional<Reply> reply;  // to the latest proposal
 };
 
-void MemberRemovals::submit(Request&& request, Answer answer) {
+void MemberRemovals::submit(Request&& request, Answer answer, Guard guard) {
   std::optional<Refusal> no = cluster().denied(request.caller, request.body);
   if (!no && removals_.size() >= kRemovalsPendingMax) {
     no = {Reason::kOverloaded, "refused: too many removals are pending. Nothing changed."};
@@ -51,6 +53,7 @@ void MemberRemovals::submit(Request&& request, Answer answer) {
   removal->deadline = now() + (request.timeout > 0 ? request.timeout / 10 * 9 : kRemovalWait);
   removal->request = std::move(request);
   removal->answer = std::move(answer);
+  removal->guard = std::move(guard);
   removals_.push_back(std::move(removal));
 }
 
@@ -109,6 +112,8 @@ std::optional<Reply> MemberRemovals::begin(const std::shared_ptr<Removal>& remov
                        " cannot hand over its AP keyspaces until all members are upgraded. Nothing "
                        "changed. Finish the upgrade, or stop the member after it has converged.");
   }
+  const auto why = removal->guard(std::get<MemberChangeRequest>(removal->request.body));
+  if (why && !mutants::removal_checked_once) return refused(*why);
   removal->begun = true;
   if (!removal->responded || !cluster().is_leaving(removal->member.id)) propose(removal);
   return std::nullopt;

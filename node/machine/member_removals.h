@@ -9,6 +9,7 @@
 //   failed             this request did not remove the member
 #pragma once
 
+#include <functional>
 #include <memory>
 #include <optional>
 #include <string>
@@ -25,8 +26,9 @@ class MemberRemovals {
   MemberRemovals(const EngineConfig& config, const GroupTable& groups)
       : config_(config), groups_(groups) {}
 
-  // `request` must be a removal.
-  void submit(Request&& request, Answer answer);
+  using Guard = std::function<std::optional<Refusal>(const MemberChangeRequest&)>;
+  // `request` must be a removal that has passed `guard`. It must pass again after the grace period.
+  void submit(Request&& request, Answer answer, Guard guard);
   void tick();
   void stop();  // answers all requests
   // For the status: the latest removal through this node that skipped the handover. etcd clients

@@ -38,6 +38,9 @@ CAPSTAN_NODE_MUTANT(first_voters_unlogged);   // no entry names the first voters
 CAPSTAN_NODE_MUTANT(own_member_list_trusted);  // it does not wait for a peer after a restart
 CAPSTAN_NODE_MUTANT(log_proposal_trusted);     // its own proposal proves that the log is new
 CAPSTAN_NODE_MUTANT(routed_before_fill);       // requests wait in the default keyspace's replica
+CAPSTAN_NODE_MUTANT(token_cut_without_log);    // it drops the CP revision of a session token
+CAPSTAN_NODE_MUTANT(empty_voter_counted);      // it counts towards the quorum for a removal
+CAPSTAN_NODE_MUTANT(removal_checked_once);     // a removal misses a loss during its grace period
 
 // Orphans and misrouted writes
 CAPSTAN_NODE_MUTANT(orphan_ttl_dropped);      // an excluded member does not report its TTLs

@@ -56,6 +56,18 @@ TEST_CASE("cluster mutants: an empty node waits for the keyspace list") {
   check_scenario_catches(node::mutants::log_proposal_trusted,
                          [] { return empty_node_proposes_log(true); });
   check_scenario_catches(node::mutants::routed_before_fill, empty_node_finds_cluster);
+  check_scenario_catches(node::mutants::token_cut_without_log, session_read_precedes_log);
+}
+
+TEST_CASE("cluster mutants: a removal needs a quorum of intact voters") {
+  check_scenario_catches(node::mutants::empty_voter_counted,
+                         [] { return removal_meets_empty_voter(false); });
+  check_scenario_catches(node::mutants::removal_checked_once,
+                         [] { return removal_meets_empty_voter(true); });
+}
+
+TEST_CASE("cluster mutants: a displaced actor takes a new incarnation") {
+  check_scenario_catches(ap::mutants::displaced_actor_kept, other_disk_is_heard);
 }
 
 TEST_CASE("cluster mutants: a replica with salvaged writes confirms no fence") {

@@ -2,6 +2,8 @@
 
 #include <doctest/doctest.h>
 
+#include "tests/sim/empty_node_scenarios.h"
+
 namespace capstan::sim {
 namespace {
 
@@ -28,6 +30,10 @@ TEST_CASE("ap: a merge serves every read while checkpoints fit on a nearly full 
 }
 
 TEST_CASE("ap: a backup outlasts a long merge") { CHECK(backup_during_merge() == ""); }
+
+TEST_CASE("ap: a member replicates again after its peers have heard another disk") {
+  CHECK(other_disk_is_heard() == "");
+}
 
 TEST_CASE("ap: an interrupted sync does not restore deleted keys") {
   CHECK(staged_keys_were_deleted() == "");

@@ -1,5 +1,4 @@
-// A member of an AP cluster loses its disk, and with it the keyspace list. Each scenario returns
-// its violation, or "".
+// A member of an AP cluster loses its disk. Each scenario returns its violation, or "".
 #pragma once
 
 #include <doctest/doctest.h>
@@ -9,6 +8,8 @@
 #include <string>
 #include <variant>
 
+#include "ap/engine/sessions.h"
+#include "tests/sim/level_scenarios.h"
 #include "tests/sim/quiet_cluster.h"
 
 namespace capstan::sim {
@@ -105,6 +106,67 @@ inline std::string empty_node_finds_cluster() {
   world.learn_founding();
   world.cluster.wait(2 * kTick);
   return world.check_routing();
+}
+
+// A session read arrives before the node has a Raft log. The token's CP write never reaches it.
+inline std::string session_read_precedes_log() {
+  EmptyNodeCluster world;
+  world.cluster.wait(2 * kSecond);
+  ap::Token token;
+  token.known = world.log(1)->keyspaces().last_epoch();
+  token.cp_revision = {world.log(1)->revision().value + 1};
+  Request read = request_at("session", RangeRequest{.range = {"k/a", ""}});
+  read.after = ap::token_text(token);
+  read.timeout = 5 * kSecond;
+  world.reconnect(EmptyNodeCluster::Stage::kRaft);
+  return reply_to(world, 0, read).reason == Reason::kStale ? "" : "the read ignores its token";
+}
+
+// One of three voters is down, and another loses its disk before or during the first one's removal.
+// The Raft group can recover only if the removal is refused.
+inline std::string removal_meets_empty_voter(bool during_removal) {
+  std::optional<Outcome> outcome;
+  QuietCluster world(Mode::kAp);
+  REQUIRE(world.insist(0, QuietCluster::change(KeyspaceRequest::Action::kCreate, "k/", Mode::kCp)));
+  REQUIRE(world.reaches_mode(0, "k/", Mode::kCp));
+  REQUIRE(world.insist(0, PutRequest{.key = "k/a", .value = "v"}));
+  world.cluster.node(2).crash(false);
+  if (!during_removal) world.replace_disk(1);
+  world.cluster.wait(3 * kSecond);
+  world.cluster.node(0).submit(MemberChangeRequest{.action = MemberChangeRequest::Action::kRemove,
+                                                   .member = world.cluster.node(2).id()},
+                               [&](const Reply& reply) { outcome = reply.outcome; });
+  world.cluster.wait(100 * kMillisecond);
+  if (during_removal) world.replace_disk(1);
+  world.cluster.wait(5 * kSecond);
+  if (outcome != Outcome::kFailed) return "the removal leaves the Raft group without a quorum";
+  world.cluster.node(2).start();
+  return world.has_key(1, "k/a") ? "" : "the keyspace does not recover";
+}
+
+// Both peers receive a heartbeat from another disk of node 0, which keeps running.
+inline std::string other_disk_is_heard() {
+  QuietCluster world(Mode::kAp);
+  std::optional<ap::Message> heartbeat;
+  world.cluster.net->drop = [&](int from, int, const node::PeerMessage& message) {
+    const auto* gossip = std::get_if<ap::Message>(&message);
+    if (from == 0 && gossip != nullptr && std::holds_alternative<ap::Beat>(gossip->body)) {
+      heartbeat = *gossip;
+    }
+    return from == 0;
+  };
+  world.replace_disk(0);
+  REQUIRE(world.cluster.within(5 * kSecond, [&] { return heartbeat.has_value(); }));
+  world.cluster.net->drop = nullptr;
+  world.replace_disk(0);
+  world.cluster.wait(3 * kSecond);
+  for (const int peer : {1, 2}) {
+    world.cluster.node(peer).deliver(0, heartbeat.value_or(ap::Message()));
+  }
+  world.cluster.wait(kTick);
+  REQUIRE(world.insist(0, PutRequest{.key = "a", .value = "v"}));
+  world.cluster.wait(QuietCluster::kPatience);
+  return world.has_key(1, "a") && world.has_key(2, "a") ? "" : "the write never replicates";
 }
 
 }  // namespace capstan::sim

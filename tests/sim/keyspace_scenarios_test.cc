@@ -49,6 +49,15 @@ TEST_CASE("keyspaces: an empty node waits for the keyspace list") {
   CHECK(empty_node_finds_cluster() == "");
 }
 
+TEST_CASE("keyspaces: an empty node keeps the CP part of a session token") {
+  CHECK(session_read_precedes_log() == "");
+}
+
+TEST_CASE("keyspaces: an empty node does not count towards the quorum for a removal") {
+  CHECK(removal_meets_empty_voter(false) == "");
+  CHECK(removal_meets_empty_voter(true) == "");
+}
+
 TEST_CASE("keyspaces: a salvaged key moves into a new CP keyspace") {
   CHECK(keys_leave_during_salvage() == "");
 }

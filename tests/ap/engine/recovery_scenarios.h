@@ -76,23 +76,24 @@ inline std::string contacts_are_removed() {
   return world.engine(joiner).members().linked().size() == 1 ? "" : "it waits for removed members";
 }
 
-// A member loses its disk after its only configured peer has been replaced.
-inline std::string configured_peers_are_replaced() {
+// The last founder is replaced, and then all other founders lose their disks.
+inline std::string configured_peers_are_replaced(std::size_t founders) {
   using Action = MemberChangeRequest::Action;
-  EngineWorld world(2);
+  EngineWorld world(founders);
   world.put(0, "k", "v");
-  const std::size_t successor = world.newcomer();
-  world.get(0,
-            MemberChangeRequest{
-                .action = Action::kAdd, .member = EngineWorld::id(successor), .peer = "n3:2380"});
+  const std::size_t replaced = founders - 1, successor = world.newcomer();
+  world.get(0, MemberChangeRequest{.action = Action::kAdd,
+                                   .member = EngineWorld::id(successor),
+                                   .peer = "n" + std::to_string(successor + 1) + ":2380"});
   world.start(successor);
   world.run(kSecondTicks);
-  world.get(0, MemberChangeRequest{.action = Action::kRemove, .member = EngineWorld::id(1)});
+  world.get(0, MemberChangeRequest{.action = Action::kRemove, .member = EngineWorld::id(replaced)});
   world.run(2 * kSecondTicks);
-  world.crash(1);
-  world.crash(0);
-  world.wipe(0);
-  world.start(0);
+  for (std::size_t node = 0; node < founders; ++node) world.crash(node);
+  for (std::size_t node = 0; node < replaced; ++node) {
+    world.wipe(node);
+    world.start(node);
+  }
   return world.run_until_equal(5 * kSecondTicks) >= 0 ? "" : "it ignores the successor";
 }
 
