@@ -326,6 +326,8 @@ EngineConfig KeyspaceGroups::config_of(const KeyspaceRule& rule) const {
   if (config.users == nullptr) config.users = &users_;
   config.seed += rule.epoch.value;
   config.joins = std::ranges::find(rule.founders, config.self) == rule.founders.end();
+  // A removed member has no peers. As a founder, its empty replica would be a quorum on its own.
+  config.joins |= log_.raft().config().was_removed(config.self) && !mutants::removed_member_founds;
   // The others it began with, as far as they are still there; and this node, whoever knows it yet.
   std::erase_if(config.members, [&](const Member& member) { return member.id != config.self; });
   for (const Member& member : log_.linked()) {

@@ -24,6 +24,7 @@ CAPSTAN_NODE_MUTANT(default_fence_ignored);      // the founding group serves re
 CAPSTAN_NODE_MUTANT(founding_rows_kept);         // it keeps the keys that have switched to CP mode
 CAPSTAN_NODE_MUTANT(request_ids_move_late);      // a retry right after a switch applies again
 CAPSTAN_NODE_MUTANT(version_store_not_retried);  // a failed write of the cluster version is final
+CAPSTAN_NODE_MUTANT(removed_member_founds);      // a removed member serves a new, empty AP replica
 
 // Rows that are not in memory
 CAPSTAN_NODE_MUTANT(cold_rows_not_awaited);   // a request reads them on the event loop

@@ -66,6 +66,11 @@ TEST_CASE("cluster mutants: a removal needs a quorum of intact voters") {
                          [] { return removal_meets_empty_voter(true); });
 }
 
+TEST_CASE("cluster mutants: a removed member founds no replica group") {
+  check_scenario_catches(node::mutants::removed_member_founds,
+                         [] { return removed_member_opens_keyspace(Mode::kCp); });
+}
+
 TEST_CASE("cluster mutants: a displaced actor takes a new incarnation") {
   check_scenario_catches(ap::mutants::displaced_actor_kept, other_disk_is_heard);
 }

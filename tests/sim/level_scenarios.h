@@ -325,4 +325,35 @@ inline std::string isolated_write_is_decided(bool replicated) {
   return world.has_key(leader, "a") == replicated ? "" : "the outcome contradicts the data";
 }
 
+// An isolated member misses a switch to AP mode and its own removal, and then learns of both.
+inline std::string removed_member_opens_keyspace(Mode mode) {
+  using enum KeyspaceRequest::Action;
+  std::string violation;
+  QuietCluster world(mode);
+  REQUIRE(world.insist(0, QuietCluster::change(kCreate, "k/", Mode::kCp)));
+  REQUIRE(world.reaches_mode(0, "k/", Mode::kCp));
+  REQUIRE(world.insist(0, PutRequest{.key = "k/a", .value = "v"}));
+  world.cluster.wait(2 * kSecond);
+  const int leader = world.leader(), victim = (leader + 1) % 3;
+  REQUIRE(leader >= 0);
+  SimNode& node = world.cluster.node(victim);
+  world.cluster.net->drop = [victim](int from, int to, const node::PeerMessage&) {
+    return from == victim || to == victim;
+  };
+  REQUIRE(world.insist(leader, QuietCluster::change(kSwitch, "k/", Mode::kAp)));
+  REQUIRE(world.reaches_mode(leader, "k/", Mode::kAp));
+  REQUIRE(world.insist(leader, MemberChangeRequest{.action = MemberChangeRequest::Action::kRemove,
+                                                   .member = node.id()}));
+  world.cluster.wait(200 * kMillisecond);
+  world.cluster.net->drop = nullptr;
+  for (int i = 0; i < 1000 && node.running(); ++i) {
+    node.submit(request_at("quorum", RangeRequest{.range = {"k/a", ""}}), [&](const Reply& reply) {
+      const auto* range = std::get_if<RangeResult>(&reply.body);
+      if (range != nullptr && range->count == 0) violation = "an empty replica answers alone";
+    });
+    world.cluster.wait(kMillisecond);
+  }
+  return violation;
+}
+
 }  // namespace capstan::sim

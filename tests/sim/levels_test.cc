@@ -103,6 +103,11 @@ TEST_CASE("levels: the retry of an unknown write waits for its quorum and applie
   CHECK(std::get<RangeResult>(ask_at(world, 1, "quorum", kLevelGet).body).kvs.at(0).value == "1");
 }
 
+TEST_CASE("levels: a removed member does not serve a keyspace that it never received") {
+  CHECK(removed_member_opens_keyspace(Mode::kCp) == "");
+  CHECK(removed_member_opens_keyspace(Mode::kAp) == "");
+}
+
 TEST_CASE("levels: quorums overlap after a rebuild, removals and an exclusion") {
   CHECK(holder_is_rebuilt(false) == "");
   CHECK(holder_is_rebuilt(true) == "");
