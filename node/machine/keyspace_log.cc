@@ -266,7 +266,8 @@ std::optional<Refusal> KeyspaceLog::refusal(const MemberChangeRequest& change) c
       "refused: removing a member from a cluster with keyspaces requires a quorum, which " +
           config_.name +
           " cannot reach. A member that is rebuilding does not count. Nothing changed. Retry on "
-          "the majority side, start more members, or use --force, which may lose the CP keyspaces."};
+          "the majority side, start more members, or use --force, which may lose the CP "
+          "keyspaces."};
 }
 
 // Who comes to the group, or leaves it for good, does so in the log, too. Those who leave go first:
