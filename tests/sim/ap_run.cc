@@ -182,7 +182,7 @@ class ApRun {
             SimNode& each = cluster_.node(node);
             return each.running() && each.idle() && each.machine()->knows_keyspaces();
           });
-          return idle && cluster_.clients.open() == 0 &&
+          return idle && cluster_.clients.open() == 0 && !sessions_.has_open_requests() &&
                  oracle_.converged(!cluster_.faults->disks_were_lost() &&
                                    !cluster_.faults->books_were_lost());
         },

@@ -60,7 +60,8 @@ void ApSessions::next(Session& session) {
     });
     if (!cluster_.node(node).running()) return;
     cluster_.node(node).submit(std::move(request),
-                               [this, &session, node, number, place](const Reply& reply) {
+                               [this, &session, node, number, place,
+                                open = open_](const Reply& reply) {
                                  if (session.asked != number) return;
                                  ++session.asked;
                                  answered(session, node, history_[place], reply);

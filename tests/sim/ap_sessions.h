@@ -28,6 +28,8 @@ class ApSessions {
 
   void start();
   void stop() { stopped_ = true; }
+  // Whether a node still holds a request, including one that its client has abandoned.
+  bool has_open_requests() const { return open_.use_count() > 1; }
   // `in_the_end`: what all nodes hold. What does not fit together, or nothing.
   std::string check(const std::map<std::string, std::string>& in_the_end) const;
 
@@ -50,6 +52,7 @@ class ApSessions {
   std::uint32_t clients_ = 0;
   std::uint64_t values_ = 0;
   bool stopped_ = false;
+  std::shared_ptr<char> open_ = std::make_shared<char>();  // each open request holds a copy
 };
 
 }  // namespace capstan::sim
