@@ -449,8 +449,11 @@ TEST_CASE("as etcd: the metrics that people alert on") {
       {metric("etcd_debugging_mvcc_keys_total .*"), "etcd_debugging_mvcc_keys_total 1\n"},
       {metric("etcd_server_has_leader .*"), "etcd_server_has_leader 1\n"},
       {metric("etcd_server_proposals_pending .*"), "etcd_server_proposals_pending 0\n"},
-      {metric("etcd_server_leader_changes_seen_total .*"),
-       "etcd_server_leader_changes_seen_total 1\n"},
+      // A slow disk can make a bootstrap take several terms. Each has at most one leader.
+      {"seen=$(" + metric("etcd_server_leader_changes_seen_total .*") + " | cut -d' ' -f2); " +
+           kEtcdctl + "get k -w fields | awk -v seen=$seen " +
+           "'/RaftTerm/ { print (seen >= 1 && seen <= $3) ? \"ok\" : seen \" in term \" $3 }'",
+       "ok\n"},
       {kEtcdctl + "put x y > /dev/null; " +
            metric(handled("OK", "Put", "etcdserverpb.KV", "unary") + " [1-9]") + " | wc -l",
        "1\n"},
@@ -478,7 +481,7 @@ TEST_CASE("as etcd: the metrics that people alert on") {
         "process_virtual_memory_bytes"}) {
     lines.push_back(once(name));
   }
-  // Both stores use etcd's default. A shorter timeout lets a busy machine cause a second election.
+  // Both stores use etcd's default. A shorter timeout lets a busy follower lose its leader.
   walk_all(lines, {.flags = {"--election-timeout=1000"}});
 }
 
