@@ -465,7 +465,9 @@ void Engine::use_log() {
 void Engine::leave() {
   state_->jobs.when_idle([this] { state_->members.leave(); });
 }
-void Engine::await(std::vector<MemberId> in_log) { state_->members.await(std::move(in_log)); }
+void Engine::await(std::vector<MemberId> in_log, bool formed) {
+  state_->members.await(std::move(in_log), formed);
+}
 
 const Auth& Engine::users() const { return state_->access.users(); }
 const AuthAdmission& Engine::admission() const { return state_->access.admission(); }

@@ -161,7 +161,7 @@ class Engine final : public capstan::Engine {
   // The cluster is to have a log, too (ap/wire/group.h); and who has a part in it.
   void want_log();
   void use_log();
-  void await(std::vector<MemberId> in_log);
+  void await(std::vector<MemberId> in_log, bool formed);
   // Those of this cluster, as of the last turn; and why one of them may not do that.
   const Auth& users() const;
   std::optional<Refusal> denied(const Caller& caller, const RequestBody& body);

@@ -99,7 +99,9 @@ class Engine::State::Submission {
 
   void operator()(const MemberChangeRequest& m) {
     const bool exempt = s_.members.accepts_while_leaving(m, s_.membership);
-    if (passes(s_.access.member_refusal(!exempt))) {
+    // The permission has been checked only if the users are known.
+    if ((s_.access.knows_users() && s_.members.accepts_while_rebuilding(m, s_.membership)) ||
+        passes(s_.access.member_refusal(!exempt))) {
       s_.members.change(m, s_.membership, std::move(answer_));
     }
   }

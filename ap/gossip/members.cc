@@ -46,13 +46,17 @@ Reply removal_cancelled(const std::string& name) {
                                        name + " remains a member. Do not stop it.");
 }
 
-Reply removal_pending(const std::string& name) {
+Reply removal_pending(const std::string& name, bool evicted) {
   Reply reply;
   reply.outcome = Outcome::kUnknown;
   reply.reason = Reason::kTimeout;
   reply.detail = "unknown: " + name +
-                 " has not finished handing over its data. Keep it running until it disappears "
-                 "from the member list, or repeat the command with a longer timeout.";
+                 (evicted ? " was unreachable, and the Raft group of the keyspaces has not "
+                            "committed its removal yet. Keep its data directory until it "
+                            "disappears from the member list. Start it if that group lacks a quorum."
+                          : " has not finished handing over its data. Keep it running until it "
+                            "disappears from the member list, or repeat the command with a longer "
+                            "timeout.");
   return reply;
 }
 
@@ -216,21 +220,20 @@ bool Members::grown() const {
          });
 }
 
-void Members::receive(MemberId from, const Group& theirs) {
-  // Nobody adds itself. One that joins knows nobody yet, and hears everybody. So does
-  // an empty replica whose configured peers have all been removed.
-  const auto is_removed = [&](MemberId id) { return lists_as_removed(theirs, id); };
-  const bool has_only_successors =
-      !known_to_any() && !peers().empty() && std::ranges::all_of(peers(), is_removed);
-  // If only some were removed, the others may be empty too. It then accepts a full member's list.
-  const auto was_replaced = [&](MemberId id) { return is_removed(id) && !replica_.met(id); };
+// A node cannot add itself, but it finishes joining only after all members have stored its record.
+// If such a sender is unknown, this node has lost that record. A list that removes this node counts
+// only if this node has removed nobody, because the two sides may have removed each other.
+bool Members::accepts_unknown(MemberId from, const Group& theirs) const {
   const GroupMember* sender = theirs.find(from);
-  const bool is_successor =
-      sender != nullptr && sender->standing == Standing::kMember && !grown() &&
-      std::ranges::any_of(peers(), was_replaced);
-  const bool is_outdated = (has_only_successors || is_successor) && replica_.trimmed().empty() &&
-                           !mutants::contacts_kept;
-  if (group_.find(from) == nullptr && standing() != Standing::kJoining && !is_outdated) return;
+  const bool has_joined = sender != nullptr && sender->standing != Standing::kJoining;
+  if (standing() == Standing::kJoining) return has_joined || mutants::joiner_admits_anyone;
+  if (mutants::forgotten_member_ignored || theirs.find(config_.self) == nullptr) return false;
+  return has_joined && is_present(*sender) &&
+         (!lists_as_removed(theirs, config_.self) || std::ranges::all_of(group_.all(), is_present));
+}
+
+void Members::receive(MemberId from, const Group& theirs) {
+  if (group_.find(from) == nullptr && !accepts_unknown(from, theirs)) return;
   if (lists_as_removed(group_, from)) return receive_from_removed(from, theirs);
   const Standing before = standing();
   const bool news = group_.merge(theirs);
@@ -388,8 +391,20 @@ void Members::part_from_leaving() {
   changed(true);
 }
 
+void Members::finish_evictions() {
+  if (!in_log_) return;
+  const auto released = std::ranges::find_if(group_.all(), [this](const GroupMember& each) {
+    return each.is_evicted() && each.member.id != config_.self &&
+           std::ranges::count(*in_log_, each.member.id) == 0;
+  });
+  if (released == group_.all().end()) return;
+  group_.raise(released->member.id, Standing::kRemoved);
+  changed(true);
+}
+
 void Members::tick() {
   ++ticks_;
+  finish_evictions();
   if (standing() == Standing::kJoining) join_if_met();
   if (standing() == Standing::kLeaving) advance_departure();
   if (ticks_ == probe_until_) ++version_;
@@ -404,14 +419,12 @@ void Members::tick() {
   for (Leaving& each : waiting) {
     const GroupMember& member = *group_.find(each.member);
     if (!is_present(member)) {
-      answer(std::move(each.answer), each.member,
-             member.forced
-                 ? name_of(member) + " became unreachable: its unreplicated writes are lost"
-                 : "");
+      answer(std::move(each.answer), each.member, member.forced ? std::move(each.warning) : "");
     } else if (member.standing == Standing::kMember) {
       answers_.emplace_back(removal_cancelled(name_of(member)), std::move(each.answer));
     } else if (ticks_ >= each.until) {
-      answers_.emplace_back(removal_pending(name_of(member)), std::move(each.answer));
+      answers_.emplace_back(removal_pending(name_of(member), member.is_evicted()),
+                            std::move(each.answer));
     } else {
       leaving_.push_back(std::move(each));
     }
@@ -450,8 +463,19 @@ bool Members::accepts_while_leaving(const MemberChangeRequest& request,
                                     const Membership& there) const {
   const GroupMember& own = *group_.find(config_.self);
   return own.standing == Standing::kLeaving && !own.irrevocable &&
-         config_.cluster_version() >= ClusterVersion::k2 &&
-         request.action == MemberChangeRequest::Action::kRemove && request.force &&
+         config_.cluster_version() >= ClusterVersion::k2 && forces_out(request, there);
+}
+
+// A rebuild ends on a peer's heartbeat, so a peer must remain.
+bool Members::accepts_while_rebuilding(const MemberChangeRequest& request,
+                                       const Membership& there) const {
+  const auto remains = [&](MemberId id) { return counts(id) && there.reachable(id); };
+  return standing() == Standing::kMember && forces_out(request, there) &&
+         std::ranges::any_of(peers(), remains) && !mutants::rebuild_blocks_removal;
+}
+
+bool Members::forces_out(const MemberChangeRequest& request, const Membership& there) const {
+  return request.action == MemberChangeRequest::Action::kRemove && request.force &&
          is_peer(request.member) && !there.reachable(request.member);
 }
 
@@ -542,7 +566,8 @@ void Members::remove(const GroupMember& member, const Membership& there, bool fo
   // Whether one that joins has done so by now, only those may know that it can reach.
   if (there.reachable(id) && (joined || there.silent_ticks(id))) {
     if (group_.raise(id, Standing::kLeaving)) changed(true);
-    leaving_.push_back({id, ticks_ + kHandOverTicksMax, std::move(to)});
+    leaving_.push_back({id, ticks_ + kHandOverTicksMax, std::move(to),
+                        name + " became unreachable: its unreplicated writes are lost"});
     return;
   }
   if (joined && !force && !reaches_most(there)) {
@@ -554,16 +579,20 @@ void Members::remove(const GroupMember& member, const Membership& there, bool fo
                       ". Send the request to the majority side, or use --force if those members "
                       "are permanently lost");
   }
+  const bool has_log = log_formed_ || group_.log_founder().stage == LogFounder::Stage::kInUse;
+  const bool evicts = !force && has_log && config_.cluster_version() >= ClusterVersion::k3 &&
+                      !mutants::eviction_skips_log;
   GroupMember removed = member;
-  removed.standing = Standing::kRemoved;
+  removed.standing = evicts ? Standing::kLeaving : Standing::kRemoved;
+  removed.irrevocable |= evicts;
   // Cutting a handover short counts as force, so that requests which wait for it can report that.
-  removed.forced = joined && (force || member.standing == Standing::kLeaving) &&
-                   config_.cluster_version() >= ClusterVersion::k2;
-  group_.merge(std::move(removed));
-  changed(true);
-  answer(std::move(to), id,
-         name + " is unreachable and was removed: its unreplicated writes are lost" +
-             (joined ? "" : " if it had already joined"));
+  removed.forced = evicts || (joined && (force || member.standing == Standing::kLeaving) &&
+                              config_.cluster_version() >= ClusterVersion::k2);
+  if (group_.merge(std::move(removed))) changed(true);
+  std::string warning = name + " is unreachable and was removed: its unreplicated writes are lost" +
+                        (joined ? "" : " if it had already joined");
+  if (!evicts) return answer(std::move(to), id, std::move(warning));
+  leaving_.push_back({id, ticks_ + kHandOverTicksMax, std::move(to), std::move(warning)});
 }
 
 void Members::answer(Answer to, MemberId member, std::string detail) {

@@ -11,6 +11,9 @@
 // others do, so that two sides of a cut do not remove each other; what only it had is lost to the
 // others, and it is told when it comes back.
 //
+// If the cluster has keyspaces, an unreachable member is first evicted: it remains a leaving member
+// until Raft has committed its removal, because that commit may need its vote. --force skips this.
+//
 // Members can still remove each other. If all are leaving, the first one that has not begun to hand
 // over keyspaces stays. If both sides of a partition removed the other, the larger side stays.
 //
@@ -59,7 +62,11 @@ class Members {
   bool known_to_all() const;
   bool known_to_any() const;
   // Those have a part in it still: who leaves stays until it has let go of him.
-  void await(std::vector<MemberId> in_log) { in_log_ = std::move(in_log); }
+  // `formed`: the bootstrap of the Raft group is over, so it can commit a removal.
+  void await(std::vector<MemberId> in_log, bool formed) {
+    in_log_ = std::move(in_log);
+    log_formed_ = formed;
+  }
   // Whom this node speaks with. One that joins knows the addresses of some before it knows more.
   std::vector<MemberId> peers() const;
   bool is_peer(MemberId id) const;
@@ -89,6 +96,8 @@ class Members {
   // Whether a leaving node accepts this change. If the members that would take over its data are
   // lost, it can remove them by force and is then reinstated.
   bool accepts_while_leaving(const MemberChangeRequest& request, const Membership& there) const;
+  // The same for a corrupted replica, which may wait for the data of a lost member.
+  bool accepts_while_rebuilding(const MemberChangeRequest& request, const Membership& there) const;
   void change(const MemberChangeRequest& request, const Membership& there, Answer answer);
   // Of a keyspace: who belongs to the cluster, and who did, as its log has it. To be told to every
   // member now and then.
@@ -108,12 +117,15 @@ class Members {
     MemberId member;
     std::uint64_t until = 0;  // tick
     Answer answer;
+    std::string warning;  // for a removal without a handover
   };
 
   void changed(bool tell_all);
   void describe_self();
   void join_if_met();
   void part_from_leaving();
+  void finish_evictions();
+  bool accepts_unknown(MemberId from, const Group& theirs) const;
   void seal_log();
   void advance_departure();
   void receive_from_removed(MemberId from, const Group& theirs);
@@ -123,6 +135,7 @@ class Members {
   void refuse(Answer to, Reason reason, std::string why);
   void add(const MemberChangeRequest& request, Answer to);
   void remove(const GroupMember& member, const Membership& there, bool force, Answer to);
+  bool forces_out(const MemberChangeRequest& request, const Membership& there) const;
   bool reaches_most(const Membership& there) const;
   bool somebody_stays(MemberId leaves) const;
   std::string name_of(const GroupMember& member) const;
@@ -136,15 +149,16 @@ class Members {
   bool kept_ = false;
   std::vector<Leaving> leaving_;
   std::optional<std::vector<MemberId>> in_log_;  // nullopt: the log is not open yet
+  bool log_formed_ = false;
   bool must_leave_ = false;
   std::uint64_t probe_until_ = 0;  // tick
   std::vector<std::pair<Reply, Answer>> answers_;
   std::vector<std::pair<MemberId, Body>> out_;
 };
 
-// Replies to a removal whose member was reinstated, or is still handing over its data.
+// Replies to a removal whose member was reinstated, or is still leaving.
 Reply removal_cancelled(const std::string& name);
-Reply removal_pending(const std::string& name);
+Reply removal_pending(const std::string& name, bool evicted);
 
 // The id of the next member at this address.
 MemberId new_member_id(const Group& group, const std::string& peer);

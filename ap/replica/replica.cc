@@ -264,8 +264,8 @@ void Replica::check_actor(const VersionVector& seen, const Actor& known_as) {
   pusher_.restart({});
   exposed_.actor_changed();
   journal_.report({true, "actor_usurped",
-                   "the data directory is outdated: peers know a later start of this node. "
-                   "Continuing with a new incarnation"});
+                   "peers know a later start of this node, so its data directory is outdated or "
+                   "another process has used its name. Continuing with a new incarnation"});
 }
 
 // ---- Deltas and anti-entropy --------------------------------------------------------------------

@@ -32,8 +32,13 @@ void StaleWrites::find_incoming(const SyncSlice& slice, KeyDots& out) const {
         state.counter.slots(), [&](const CounterSlot& slot) { return is_partly_seen(slot, seen); });
     if (!is_old && !continues) continue;
     const std::optional<Cell> cell = cells_.load(state.key);
+    // Only the first part of a sync may carry the sender's horizon, which then becomes the own one.
+    const bool was_stable =
+        (slice.trimmed.covers(state.dot) || stability_.trimmed().covers(state.dot)) &&
+        !mutants::stable_write_discarded;
+    const bool known_deletes_only = sender_saw_deletes || was_stable;
     if (is_old && (!cell || !cell->has_register()) &&
-        cells_.books().outlived(state.key, {state.stamp, state.dot}, sender_saw_deletes)) {
+        cells_.books().outlived(state.key, {state.stamp, state.dot}, known_deletes_only)) {
       out.emplace_back(state.key, state.dot);
     }
     find_slots(state.key, state.counter, cell ? &cell->counter : nullptr, seen, out);

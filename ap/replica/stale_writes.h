@@ -15,6 +15,7 @@
 //
 // A full sync transfers the horizon without the deleted keys. A receiver with such a horizon
 // accepts the write if the sender has seen every collected delete, because it has survived them.
+// It also accepts a write that all members once had, because it has then lost that write itself.
 //
 // The same applies to an actor's counter slot that others have partly seen, reset and collected,
 // because the amount that they reset is unknown. A slot without a sum, as in a set, stays present.

@@ -5,7 +5,7 @@
 //              [from stage 2: u64 founder's node ID], [format 3: list(u64 first voter)],
 //              list(u64 ID, u8 state (0 joining, 1 member, 2 leaving, 3 removed), v version,
 //              b name, b address, list(b client URL), [from format 2: v reinstatements,
-//              u8 flags (1 irrevocably leaving, 2 removed by force)])
+//              u8 flags (1 irrevocably leaving, 2 removed by force or evicted)])
 #include "ap/wire/group.h"
 
 #include <algorithm>

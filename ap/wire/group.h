@@ -40,7 +40,10 @@ struct GroupMember {
   // These fields require cluster version 2.
   std::uint64_t reinstatements = 0;
   bool irrevocable = false;  // leaving: it has begun to hand over keyspaces
-  bool forced = false;       // removed: with --force, so it may have removed this side too
+  bool forced = false;       // by --force or eviction; it may have removed this side too
+  // It was unreachable, and leaves without a handover once Raft has committed its removal. This
+  // state requires cluster version 3.
+  bool is_evicted() const { return standing == Standing::kLeaving && forced; }
   friend bool operator==(const GroupMember&, const GroupMember&) = default;
 };
 

@@ -52,6 +52,11 @@ CAPSTAN_AP_MUTANT(any_server_continues);       // I10 a server that lacks staged
 CAPSTAN_AP_MUTANT(stage_outlives_tombstone);   // I10 so does one that has collected their deletes
 CAPSTAN_AP_MUTANT(publish_before_checkpoint);  // I10 a crash can lose the rest of a publication
 CAPSTAN_AP_MUTANT(surviving_write_discarded);  // I9  a write that survived all deletes is stale
+CAPSTAN_AP_MUTANT(stable_write_discarded);     // I9  so is a write that all members once had
+CAPSTAN_AP_MUTANT(forgotten_member_ignored);   // a full member that no peer lists stays outside
+CAPSTAN_AP_MUTANT(eviction_skips_log);         // an unreachable voter is removed before Raft knows
+CAPSTAN_AP_MUTANT(joiner_admits_anyone);       // a node adds itself through a joining member
+CAPSTAN_AP_MUTANT(rebuild_blocks_removal);     // corrupted members cannot remove a lost one
 CAPSTAN_AP_MUTANT(publication_forgotten);      // I10 a restart does not resume a publication
 CAPSTAN_AP_MUTANT(reads_during_publication);   // I10 requests do not wait for their buckets
 CAPSTAN_AP_MUTANT(serves_during_publication);  // I10 a replica serves a half-merged state

@@ -80,6 +80,7 @@ enum class Mutant {
   kLargeProbe = 98,               // every probe repeats a large entry
   kTimeoutIgnoresSize = 99,       // a large message is repeated as early as a small one
   kSweepDescends = 100,           // a sweep erases a change before the row that it replaced
+  kJoinerImpairsFounder = 101,    // a founder gives up its vote to a peer that does not know it
 };
 
 struct Mutants {

@@ -17,7 +17,9 @@
 //              disk (its life is in the other's roll). Hears of a cluster formed without it:
 //              impaired. A disk that was restored from a backup is fresh too, and its roll names
 //              only itself. It forms a cluster only with other restored disks. A majority of them
-//              is enough if the other members stay silent for kRestoreWaitTicks.
+//              is enough if the other members stay silent for kRestoreWaitTicks. A member that
+//              joined later may know no disk of this one, so a fresh voter then waits as long for
+//              the other configured members.
 //   normal     the Raft of the books.
 //   impaired   follows and stores, but does not vote or campaign, and its acknowledgements count in
 //              no quorum: commit, check-quorum, read round. Restored by a leader that has had a
@@ -372,6 +374,7 @@ class Raft {
   void on_hello(MemberId from, Term term, const Hello& hello);
   void learn(MemberId member, const Actor& life);
   void try_form();
+  void join_as_non_voter();
   void tick_restoring();
   void confirm_restoring();
   void on_restored(MemberId from, const Restored& restored);
@@ -399,6 +402,7 @@ class Raft {
   Roll durable_roll_;
   WriteNumber restored_write_ = 0;  // impaired until this is durable; 0: by hard_ alone
   std::optional<std::uint64_t> restored_majority_tick_;  // since when a majority could form
+  std::optional<std::uint64_t> unknown_since_tick_;      // a running cluster did not know this disk
 
   Role role_ = Role::kFollower;
   MemberId leader_;

@@ -58,11 +58,22 @@ void Raft::on_hello(MemberId from, Term term, const Hello& hello) {
   progress.verify = true;
 }
 
+// The member takes a new incarnation. Peers hear of it before it is durable, and after a crash in
+// between the fresh disk must not look like the one that the cluster was formed with.
+void Raft::join_as_non_voter() {
+  const bool restored = is_fresh_from_backup();
+  hard_.life = options_.life;
+  set_standing(Standing::kImpaired);
+  say("impaired", std::string("started on ") + (restored ? "a restored" : "an empty") +
+                      " data directory; catching up as a non-voter");
+}
+
 void Raft::try_form() {
   if (hard_.standing != Standing::kFresh) return;
   const bool restored = is_fresh_from_backup();
   Roll roll;
   std::size_t non_voters = 0;
+  bool is_unknown = false;
   if (is_voter(options_.self)) roll.push_back({options_.self, hard_.life});
   for (const auto& [voter, hello] : hellos_) {
     const bool fresh = hello.standing == Standing::kFresh;
@@ -95,12 +106,17 @@ void Raft::try_form() {
       campaign_soon({});
       return say("formed", "this data directory took part in the cluster bootstrap");
     }
-    // A life of its own: others hear of it before our disk has it, and a crash in between makes us
-    // fresh again, which must not look like the disk that the cluster was formed with.
-    hard_.life = options_.life;
-    set_standing(Standing::kImpaired);
-    return say("impaired", std::string("started on ") + (restored ? "a restored" : "an empty") +
-                               " data directory; catching up as a non-voter");
+    is_unknown = us == nullptr && !fresh && !restored && is_voter(options_.self) &&
+                 !Mutants::on(Mutant::kJoinerImpairsFounder);
+    if (!is_unknown) return join_as_non_voter();
+  }
+  if (is_unknown) {
+    if (!unknown_since_tick_) unknown_since_tick_ = tick_;
+    const bool has_heard_all = std::ranges::all_of(config().voters, [this](MemberId voter) {
+      return voter == options_.self || hellos_.contains(voter);
+    });
+    if (has_heard_all || tick_ - *unknown_since_tick_ >= kRestoreWaitTicks) join_as_non_voter();
+    return;
   }
   const bool has_all = roll.size() == config().voters.size();
   if (!restored || 2 * (roll.size() - non_voters) <= config().voters.size()) {

@@ -50,6 +50,8 @@ Lifecycle::Lifecycle(LifecycleOptions options, LifecycleRecord record)
 // ---- Inputs -------------------------------------------------------------------------------------
 
 void Lifecycle::set_members(MemberFacts members) {
+  // The report of a peer counts only once the peer is listed.
+  for (auto& [member, link] : links_) link.answered = link.answered && is_listed(member);
   members_ = std::move(members);
   has_news_ = true;
 }
@@ -73,7 +75,6 @@ void Lifecycle::store_closed(GroupId store) {
 }
 
 void Lifecycle::connected(const PeerGreeting& peer) {
-  if (should_follow(peer)) introductions_.push_back(peer);
   links_[peer.member] = {greeting_of(peer), peer.disk};
   contenders_.erase(peer.member);
   rejections_.connected(peer.member);
@@ -182,18 +183,6 @@ PeerVerdict Lifecycle::second_process(const PeerGreeting& peer, const LiveLink& 
                                           peer.address + ". Stop one, or give it a unique name"};
 }
 
-// Gossip ignores unknown nodes. A node with an outdated member list must listen to one of them.
-bool Lifecycle::should_follow(const PeerGreeting& peer) const {
-  if (options_.mode != Mode::kAp || is_listed(peer.member) || !is_established(peer) ||
-      mutants::second_cluster) {
-    return false;
-  }
-  if (!record_.founding || is_sole_member()) return true;
-  const std::optional<LifecycleGreeting> theirs = greeting_of(peer);
-  const Founding other = theirs ? theirs->founding.value_or(*record_.founding) : Founding{};
-  return theirs && other.precedes(*record_.founding) && !other.shares_founder(*record_.founding);
-}
-
 LifecycleGreeting Lifecycle::greeting() const {
   const bool is_member = standing_ == NodeStanding::kMember && record_.founding;
   return {options_.run, record_.founding, is_member ? members_.present.size() : 0,
@@ -215,7 +204,7 @@ Lifecycle::Output Lifecycle::step(const NodeFacts& facts,
   standing_ = facts.standing;
   log_recovering_ = facts.log_recovering;
   has_news_ = false;
-  Output out{.notices = {}, .introduce = std::exchange(introductions_, {})};
+  Output out;
   for (const auto& [from, notice] : std::exchange(inbox_, {})) take_notice(from, notice, replicas);
   if (!record_.founding) out.founded = try_founding(facts);
   follow_replicas(replicas);

@@ -101,8 +101,7 @@ class Lifecycle {
   bool needs_replicas() const;
   struct Output {
     std::vector<std::pair<MemberId, LifecycleNotice>> notices;
-    std::vector<PeerGreeting> introduce;  // AP: members that gossip must learn to listen to
-    bool founded = false;                 // in this step, with the connected peers
+    bool founded = false;  // in this step, with the connected peers
   };
   Output step(const NodeFacts& facts, const std::vector<ReplicaFacts>& replicas);
 
@@ -168,7 +167,6 @@ class Lifecycle {
   bool is_sole_member() const;
   std::optional<std::string> separate_cluster(const PeerGreeting& peer);
   PeerVerdict second_process(const PeerGreeting& peer, const LiveLink& link, Micros now);
-  bool should_follow(const PeerGreeting& peer) const;
 
   void take_notice(MemberId from, const LifecycleNotice& notice,
                    const std::vector<ReplicaFacts>& replicas);
@@ -195,7 +193,6 @@ class Lifecycle {
 
   // Inputs for the next step.
   std::vector<std::pair<MemberId, LifecycleNotice>> inbox_;
-  std::vector<PeerGreeting> introductions_;
   std::vector<MemberId> left_;
   bool has_news_ = true;
 

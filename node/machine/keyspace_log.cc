@@ -1,6 +1,7 @@
 #include "node/machine/keyspace_log.h"
 
 #include <algorithm>
+#include <iterator>
 #include <utility>
 
 #include "ap/gossip/members.h"
@@ -277,15 +278,17 @@ void KeyspaceLog::follow_members() {
   using Action = MemberChangeRequest::Action;
   const cp::Raft& raft = engine_->raft();
   const cp::Config& config = raft.config();
+  const cp::Config& applied = raft.config_at(engine_->applied());
   std::vector<MemberId> awaited = config.everyone();
+  std::ranges::copy(applied.everyone(), std::back_inserter(awaited));
   // A follower's configuration may not list a recently added member yet.
-  if (in_use_ && !raft.established()) {
+  if (!raft.established()) {
     for (const ap::GroupMember& each : own_.members().group().all()) {
-      const bool present = each.standing != ap::Standing::kRemoved;
-      if (present && !config.was_removed(each.member.id)) awaited.push_back(each.member.id);
+      const bool may_vote = in_use_ ? each.standing != ap::Standing::kRemoved : each.is_evicted();
+      if (may_vote && !applied.was_removed(each.member.id)) awaited.push_back(each.member.id);
     }
   }
-  own_.await(std::move(awaited));
+  own_.await(std::move(awaited), raft.standing() == cp::Standing::kNormal || raft.leader());
   if (requests_.waits() || !raft.established()) return;
   const std::vector<ap::GroupMember>& group = own_.members().group().all();
   const auto leaves = [](const ap::GroupMember& each) {
@@ -294,7 +297,7 @@ void KeyspaceLog::follow_members() {
   // From cluster version 2, a leaving member confirms its own removal (node/machine/handover.h).
   const bool confirms = config_.cluster_version() >= ClusterVersion::k2;
   const auto is_gone = [&](const ap::GroupMember& each) {
-    return confirms ? each.standing == ap::Standing::kRemoved : leaves(each);
+    return confirms ? each.standing == ap::Standing::kRemoved || each.is_evicted() : leaves(each);
   };
   for (const ap::GroupMember& each : group) {
     const MemberId id = each.member.id;

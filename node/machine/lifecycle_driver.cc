@@ -126,15 +126,11 @@ void LifecycleDriver::step(Now now) {
   });
   follow_members();
   follow_log(now.monotonic);
-  Lifecycle::Output out = lifecycle_.step(
+  const Lifecycle::Output out = lifecycle_.step(
       facts(now), lifecycle_.needs_replicas() ? replica_facts() : std::vector<ReplicaFacts>());
   save(now.monotonic);
   set_gates();
   if (out.founded) hooks_.founded();
-  for (PeerGreeting& peer : out.introduce) {
-    groups_.gossip()->follow({Member{peer.member, std::move(peer.name), std::move(peer.address)}},
-                             {});
-  }
   for (const auto& [to, notice] : out.notices) {
     sender_.send(to, LifecycleMessage{encode_lifecycle(notice)});
   }

@@ -74,7 +74,7 @@ void MemberRemovals::tick() {
 void MemberRemovals::stop() {
   for (const std::shared_ptr<Removal>& removal : std::exchange(removals_, {})) {
     removal->answer(
-        removal->begun ? ap::removal_pending(removal->member.name)
+        removal->begun ? pending(removal->member)
                        : refused(Reason::kShuttingDown, "refused: " + config_.name +
                                                             " is shutting down. Nothing changed."));
   }
@@ -96,7 +96,7 @@ std::optional<Reply> MemberRemovals::advance(const std::shared_ptr<Removal>& rem
   }
   const bool raft_times_out = !by_gossip && !reply && removal->proposals > 0;
   if (now() < removal->deadline || raft_times_out) return std::nullopt;
-  return ap::removal_pending(member.name);
+  return pending(member);
 }
 
 std::optional<Reply> MemberRemovals::begin(const std::shared_ptr<Removal>& removal) {
@@ -134,6 +134,12 @@ bool MemberRemovals::has_responded(const Removal& removal) const {
   cluster().engine->describe(status);
   const PeerStatus& peer = status.peers.front();
   return peer.reachable && peer.last_heard_ago >= 0 && peer.last_heard_ago <= now() - removal.since;
+}
+
+Reply MemberRemovals::pending(const Member& member) const {
+  const ap::Engine* gossip = groups_.gossip();
+  const auto* known = gossip != nullptr ? gossip->members().group().find(member.id) : nullptr;
+  return ap::removal_pending(member.name, known != nullptr && known->is_evicted());
 }
 
 Reply MemberRemovals::completed(Removal& removal) const {

@@ -42,6 +42,7 @@ class MemberRemovals {
   std::optional<Reply> begin(const std::shared_ptr<Removal>& removal);
   void propose(const std::shared_ptr<Removal>& removal);
   bool has_responded(const Removal& removal) const;
+  Reply pending(const Member& member) const;
   Reply completed(Removal& removal) const;
   const ReplicationGroup& cluster() const { return groups_.default_group(); }
   Micros now() const { return groups_.now().monotonic; }

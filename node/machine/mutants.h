@@ -40,6 +40,7 @@ CAPSTAN_NODE_MUTANT(own_member_list_trusted);  // it does not wait for a peer af
 CAPSTAN_NODE_MUTANT(log_proposal_trusted);     // its own proposal proves that the log is new
 CAPSTAN_NODE_MUTANT(routed_before_fill);       // requests wait in the default keyspace's replica
 CAPSTAN_NODE_MUTANT(token_cut_without_log);    // it drops the CP revision of a session token
+CAPSTAN_NODE_MUTANT(wait_ignores_timeout);     // a request waits for the list beyond its timeout
 CAPSTAN_NODE_MUTANT(empty_voter_counted);      // it counts towards the quorum for a removal
 CAPSTAN_NODE_MUTANT(removal_checked_once);     // a removal misses a loss during its grace period
 

@@ -1,8 +1,11 @@
 #include "node/machine/wait_queue.h"
 
+#include <algorithm>
+
 #include "core/util/check.h"
 #include "core/util/limits.h"
 #include "engine/request_check.h"
+#include "node/machine/mutants.h"
 
 namespace capstan::node {
 
@@ -12,6 +15,9 @@ void WaitQueue::add(Request&& request, Answer answer, Wait wait, Submit resume) 
     return answer(refused(Reason::kOverloaded, "refused: too many requests are pending on " +
                                                    node_name_ +
                                                    ". Not applied; safe to retry later."));
+  }
+  if (request.timeout > 0 && !mutants::wait_ignores_timeout) {
+    wait.limit = std::min(wait.limit, request.timeout);
   }
   bytes_ += request_bytes(request.body);
   entries_.push_back(
@@ -28,6 +34,8 @@ void WaitQueue::wake() {
     entries_.erase(current);
     bytes_ -= request_bytes(entry.request.body);
     if (resumes) {
+      Micros& timeout = entry.request.timeout;
+      timeout = std::max(timeout - (now_ - entry.since), std::min(timeout, kTick));
       entry.resume(std::move(entry.request), std::move(entry.answer));
     } else {
       entry.answer(stopped_ ? shutting_down(node_name_) : refused(std::move(entry.wait.timeout)));

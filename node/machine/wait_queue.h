@@ -3,7 +3,8 @@
 // because it sends nothing behind a Sequencing::kNone request.
 //
 // Invariant: each request leaves exactly once: it is resumed, or refused at its deadline or at the
-// stop. Requests whose conditions hold are resumed in the order of their arrival.
+// stop. Requests whose conditions hold are resumed in the order of their arrival. A wait counts
+// towards the timeout of its request, and ends with it.
 #pragma once
 
 #include <cstddef>

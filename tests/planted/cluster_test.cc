@@ -16,6 +16,7 @@
 #include "tests/sim/empty_node_scenarios.h"
 #include "tests/sim/keyspace_scenarios.h"
 #include "tests/sim/level_scenarios.h"
+#include "tests/sim/membership_scenarios.h"
 #include "tests/sim/redelivery_scenarios.h"
 
 namespace capstan::sim {
@@ -64,6 +65,37 @@ TEST_CASE("cluster mutants: a removal needs a quorum of intact voters") {
                          [] { return removal_meets_empty_voter(false); });
   check_scenario_catches(node::mutants::removal_checked_once,
                          [] { return removal_meets_empty_voter(true); });
+}
+
+TEST_CASE("cluster mutants: Raft commits a removal first") {
+  for (const bool has_keyspace : {false, true}) {
+    check_scenario_catches(ap::mutants::eviction_skips_log,
+                           [has_keyspace] { return removal_precedes_commit(has_keyspace); });
+  }
+}
+
+TEST_CASE("cluster mutants: joining and corrupted members change the membership correctly") {
+  check_scenario_catches(ap::mutants::joiner_admits_anyone, unadded_node_meets_joiner);
+  check_scenario_catches(ap::mutants::rebuild_blocks_removal, corrupted_members_lose_peer);
+}
+
+TEST_CASE("cluster mutants: a founder waits for a member that knows its disk") {
+  cp::Mutants::set(static_cast<int>(cp::Mutant::kJoinerImpairsFounder));
+  CHECK(founder_first_hears_joiner() != "");
+  cp::Mutants::set(0);
+}
+
+TEST_CASE("cluster mutants: founders take the data of a member that they have forgotten") {
+  for (const auto loss : {GrownCluster::Loss::kEmptyDisks, GrownCluster::Loss::kOldCopies}) {
+    check_scenario_catches(ap::mutants::forgotten_member_ignored,
+                           [loss] { return founders_forget_member(2, loss); });
+    check_scenario_catches(ap::mutants::stable_write_discarded,
+                           [loss] { return founders_collect_without_member(2, loss); });
+  }
+}
+
+TEST_CASE("cluster mutants: a wait ends with the timeout of its request") {
+  check_scenario_catches(node::mutants::wait_ignores_timeout, wait_meets_timeout);
 }
 
 TEST_CASE("cluster mutants: a removed member founds no replica group") {

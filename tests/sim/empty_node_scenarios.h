@@ -28,14 +28,14 @@ class EmptyNodeCluster : public QuietCluster {
     REQUIRE(reaches_mode(1, "k/", Mode::kCp));
     REQUIRE(insist(1, PutRequest{.key = "k/a", .value = "v"}));
     cluster.wait(5 * kSecond);
-    set_links(&Network::block);
+    set_links(0, &Network::block);
     node.crash(false);
     from_copy ? node.restore(copy) : node.wipe();
     node.start();
   }
 
   void reconnect(Stage stage) {
-    if (cluster.net->blocked(0, 1)) set_links(&Network::unblock);
+    if (cluster.net->blocked(0, 1)) set_links(0, &Network::unblock);
     cluster.net->drop = [stage](int, int to, const node::PeerMessage& message) {
       return to == 0 && ((stage < Stage::kGossip && std::holds_alternative<ap::Message>(message)) ||
                          (stage < Stage::kRaft && std::holds_alternative<cp::Message>(message)));
@@ -65,14 +65,6 @@ class EmptyNodeCluster : public QuietCluster {
     reconnect(Stage::kRaft);
     REQUIRE(cluster.within(kPatience, [&] { return replies == 2; }));
     return becomes_ready(0) && has_key(0, "k/a") ? violation : "the node does not recover";
-  }
-
- private:
-  void set_links(void (Network::*change_link)(int, int)) {
-    for (const int peer : {1, 2}) {
-      (*cluster.net.*change_link)(0, peer);
-      (*cluster.net.*change_link)(peer, 0);
-    }
   }
 };
 
@@ -120,6 +112,31 @@ inline std::string session_read_precedes_log() {
   read.timeout = 5 * kSecond;
   world.reconnect(EmptyNodeCluster::Stage::kRaft);
   return reply_to(world, 0, read).reason == Reason::kStale ? "" : "the read ignores its token";
+}
+
+// A request with a short timeout waits for the keyspace list, which never arrives.
+inline std::string wait_meets_timeout() {
+  EmptyNodeCluster world;
+  world.reconnect(EmptyNodeCluster::Stage::kGossip);
+  world.cluster.wait(3 * kSecond);
+  Request read = request_at("session", RangeRequest{.range = {"k/a", ""}});
+  read.timeout = 100 * kMillisecond;
+  const Micros deadline = world.cluster.world.now() + read.timeout + 3 * kTick;
+  REQUIRE(reply_to(world, 0, read).outcome == Outcome::kFailed);
+  return world.cluster.world.now() <= deadline ? "" : "the request outlasts its timeout";
+}
+
+// The node lacks the key at each stage of its recovery, and the key is older than the bound.
+inline std::string bounded_read_precedes_recovery(bool from_copy) {
+  EmptyNodeCluster world(from_copy);
+  const Request read = request_at("bounded:3s", RangeRequest{.range = {"k/a", ""}});
+  for (const auto next : {EmptyNodeCluster::Stage::kLifecycle, EmptyNodeCluster::Stage::kGossip,
+                          EmptyNodeCluster::Stage::kRaft}) {
+    if (reply_to(world, 0, read).outcome != Outcome::kFailed) return "the read exceeds its bound";
+    world.reconnect(next);
+    world.cluster.wait(kSecond);
+  }
+  return reply_to(world, 0, read).outcome == Outcome::kOk ? "" : "the node does not recover";
 }
 
 // One of three voters is down, and another loses its disk before or during the first one's removal.

@@ -53,6 +53,12 @@ TEST_CASE("keyspaces: an empty node keeps the CP part of a session token") {
   CHECK(session_read_precedes_log() == "");
 }
 
+TEST_CASE("keyspaces: a node without the keyspace list honours timeouts and staleness bounds") {
+  CHECK(wait_meets_timeout() == "");
+  CHECK(bounded_read_precedes_recovery(false) == "");
+  CHECK(bounded_read_precedes_recovery(true) == "");
+}
+
 TEST_CASE("keyspaces: an empty node does not count towards the quorum for a removal") {
   CHECK(removal_meets_empty_voter(false) == "");
   CHECK(removal_meets_empty_voter(true) == "");

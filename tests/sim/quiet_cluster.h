@@ -70,6 +70,14 @@ class QuietCluster {
     cluster.node(node).wipe();
     cluster.node(node).start();
   }
+  // Blocks or unblocks all links of the node.
+  void set_links(int node, void (Network::*change_link)(int, int)) {
+    for (int peer = 0; peer < cluster.size(); ++peer) {
+      if (peer == node) continue;
+      (*cluster.net.*change_link)(node, peer);
+      (*cluster.net.*change_link)(peer, node);
+    }
+  }
   static bool carries_ap_writes(const node::PeerMessage& message) {
     const auto* gossip = std::get_if<ap::Message>(&message);
     return gossip != nullptr && ap::carries_writes(gossip->body);

@@ -21,7 +21,11 @@ const char* lose_wal_segments(test::FaultFs& fs, Rng& rng) {
   std::erase_if(segments, [](const std::string& name) { return !name.ends_with(".wal"); });
   if (segments.empty()) return "WAL was lost already";
   const std::string victim = segments[rng.below(segments.size())];
+  const std::unique_ptr<Directory> directory = fs.directory(kWal);
   if (rng.chance(0.5)) {
+    // The image must include the writes that a killed process left in the page cache.
+    const Result<std::unique_ptr<File>> file = directory->open(victim);
+    CAPSTAN_ASSERT(file && (*file)->sync());
     const std::string path = std::string(kWal) + "/" + victim;
     std::string image = fs.image(path);
     const std::size_t size = image.size();
@@ -31,7 +35,6 @@ const char* lose_wal_segments(test::FaultFs& fs, Rng& rng) {
     return "WAL segment truncated";
   }
   if (rng.chance(0.8)) segments = {victim};
-  const std::unique_ptr<Directory> directory = fs.directory(kWal);
   for (const std::string& name : segments) CAPSTAN_ASSERT(directory->remove(name));
   CAPSTAN_ASSERT(directory->sync());
   return "WAL segment deleted";

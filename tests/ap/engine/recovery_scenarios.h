@@ -409,7 +409,7 @@ inline std::string member_leaves_before_log_opens() {
            Standing::kRemoved;
   };
   if (is_removed_after(2 * kSecondTicks)) return "a possible voter was removed";
-  world.engine(0).await({EngineWorld::id(0)});
+  world.engine(0).await({EngineWorld::id(0)}, true);
   return is_removed_after(2 * kSecondTicks) ? "" : "it stays although it is no voter";
 }
 

@@ -51,7 +51,6 @@ struct LifecycleNode {
   std::map<MemberId, LifecycleNode*> links;
   std::map<MemberId, std::pair<NodeId, VersionVector>> heartbeats;
   MemberId former_replica;  // has left the store's group
-  std::vector<PeerGreeting> introduced;
   bool founded = false;  // the driver would have activated the newest cluster version
 };
 
@@ -93,14 +92,13 @@ struct LifecycleCluster {
       replica.peers.push_back({id, node.held.covers(last.second), last.first, &last.second});
     }
     node.facts.now = {now, now};
-    Lifecycle::Output out = node.lifecycle.step(
+    const Lifecycle::Output out = node.lifecycle.step(
         node.facts, mode == Mode::kAp ? std::vector{replica} : std::vector<ReplicaFacts>());
     for (const auto& [to, notice] : out.notices) {
       node.links.at(to)->lifecycle.receive(node.id,
                                            *decode_lifecycle_notice(encode_lifecycle(notice)));
     }
     node.founded = node.founded || out.founded;
-    node.introduced.insert(node.introduced.end(), out.introduce.begin(), out.introduce.end());
   }
   void run(Micros duration) {
     for (const Micros until = now + duration; now < until; now += kTick) {

@@ -119,7 +119,6 @@ TEST_CASE_FIXTURE(LifecycleCluster, "lifecycle: an AP member that founded again 
   REQUIRE(n1.ready());
   link(n1, n2);
   run(kSecond);
-  CHECK(n1.introduced.size() == 1);
   CHECK(n1.lifecycle.state() == LifecycleState::kRebuilding);
   CHECK(n1.status().founding_id == n2.status().founding_id);
   CHECK(n2.ready());
