@@ -64,6 +64,7 @@ void PeerTable::record(MemberId id, const Beat& beat) {
   peer.claim = {beat.vector, beat.time, beat.group, beat.keeps_back, beat.you};
   peer.ahead_hash = beat.ahead_hash;
   peer.past_lives = beat.past_lives;
+  peer.forgotten = beat.forgotten;
 }
 
 void PeerTable::correct_vector(MemberId id, const VersionVector& vector) {

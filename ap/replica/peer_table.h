@@ -45,6 +45,7 @@ class PeerTable {
     std::uint64_t refused_beats = 0;
     Claim claim;
     std::uint64_t ahead_hash = 0, past_lives = 0;  // as in Beat
+    Stamp forgotten;                               // its GC horizon
   };
 
   // Returns false if the peer is known already.

@@ -49,6 +49,9 @@ class Stability {
 
   // Whether no member is known to write as `actor`.
   bool is_retired(const Actor& actor) const;
+  // Whether a full sync could make `peer` discard writes of `theirs` that this replica lacks
+  // (ap/replica/stale_writes.h). It cannot hold in both directions once heartbeats have arrived.
+  bool must_pull_first(MemberId peer, const VersionVector& theirs) const;
   // Updates the list of retired actors whose writes all members have (ap/replica/past_lives.h).
   void list_retired();
 

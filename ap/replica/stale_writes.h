@@ -13,6 +13,9 @@
 //   the receiver of the write, by its own GC horizon
 //   the holder of the write, at the end of a full sync, by the other side's horizon
 //
+// The holder does not know the deleted keys, so it would discard every older write. The side with
+// the later horizon therefore pulls before it serves a full sync (Stability::must_pull_first).
+//
 // A full sync transfers the horizon without the deleted keys. A receiver with such a horizon
 // accepts the write if the sender has seen every collected delete, because it has survived them.
 // It also accepts a write that all members once had, because it has then lost that write itself.

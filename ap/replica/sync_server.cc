@@ -42,7 +42,7 @@ bool SyncServer::serves_full_sync() const {
 
 void SyncServer::receive(MemberId from, const SyncRequest& request) {
   using Why = SyncRefused::Why;
-  if (exposed_.held_back_from(from)) {
+  if (exposed_.held_back_from(from) || stability_.must_pull_first(from, request.vector)) {
     return journal_.send_sync(from, SyncRefused{request.session, Why::kUnknownSession});
   }
   if (!request.full && !request.vector.covers(stability_.trimmed()) && !mutants::no_horizon) {

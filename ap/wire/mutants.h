@@ -53,6 +53,7 @@ CAPSTAN_AP_MUTANT(stage_outlives_tombstone);   // I10 so does one that has colle
 CAPSTAN_AP_MUTANT(publish_before_checkpoint);  // I10 a crash can lose the rest of a publication
 CAPSTAN_AP_MUTANT(surviving_write_discarded);  // I9  a write that survived all deletes is stale
 CAPSTAN_AP_MUTANT(stable_write_discarded);     // I9  so is a write that all members once had
+CAPSTAN_AP_MUTANT(horizon_sent_first);         // I9  an unrelated delete makes a write stale
 CAPSTAN_AP_MUTANT(forgotten_member_ignored);   // a full member that no peer lists stays outside
 CAPSTAN_AP_MUTANT(eviction_skips_log);         // an unreachable voter is removed before Raft knows
 CAPSTAN_AP_MUTANT(joiner_admits_anyone);       // a node adds itself through a joining member

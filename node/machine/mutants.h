@@ -24,6 +24,7 @@ CAPSTAN_NODE_MUTANT(default_fence_ignored);      // the founding group serves re
 CAPSTAN_NODE_MUTANT(founding_rows_kept);         // it keeps the keys that have switched to CP mode
 CAPSTAN_NODE_MUTANT(request_ids_move_late);      // a retry right after a switch applies again
 CAPSTAN_NODE_MUTANT(version_store_not_retried);  // a failed write of the cluster version is final
+CAPSTAN_NODE_MUTANT(raft_member_unlisted);       // gossip never learns of a member that Raft has
 CAPSTAN_NODE_MUTANT(removed_member_founds);      // a removed member serves a new, empty AP replica
 
 // Rows that are not in memory

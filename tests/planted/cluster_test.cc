@@ -75,6 +75,7 @@ TEST_CASE("cluster mutants: Raft commits a removal first") {
 }
 
 TEST_CASE("cluster mutants: joining and corrupted members change the membership correctly") {
+  check_scenario_catches(node::mutants::raft_member_unlisted, only_raft_knows_member);
   check_scenario_catches(ap::mutants::joiner_admits_anyone, unadded_node_meets_joiner);
   check_scenario_catches(ap::mutants::rebuild_blocks_removal, corrupted_members_lose_peer);
 }
@@ -89,6 +90,8 @@ TEST_CASE("cluster mutants: founders take the data of a member that they have fo
   for (const auto loss : {GrownCluster::Loss::kEmptyDisks, GrownCluster::Loss::kOldCopies}) {
     check_scenario_catches(ap::mutants::forgotten_member_ignored,
                            [loss] { return founders_forget_member(2, loss); });
+    check_scenario_catches(ap::mutants::horizon_sent_first,
+                           [loss] { return unrelated_delete_precedes_merge(2, loss); });
     check_scenario_catches(ap::mutants::stable_write_discarded,
                            [loss] { return founders_collect_without_member(2, loss); });
   }

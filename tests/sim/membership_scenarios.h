@@ -112,6 +112,41 @@ inline std::string founders_collect_without_member(int founders, GrownCluster::L
   return world.check_merge();
 }
 
+// The added member holds a write of its earlier incarnation that it does not know to be stable. The
+// founders then garbage-collect the tombstone of another key. Their own syncs start late.
+inline std::string unrelated_delete_precedes_merge(int founders, GrownCluster::Loss loss) {
+  GrownCluster world(founders);
+  world.lose_founders(loss);
+  REQUIRE(world.insist(founders, PutRequest{.key = "unstable", .value = "v"}));
+  world.cluster.node(founders).crash(false);
+  REQUIRE(world.insist(0, PutRequest{.key = "deleted", .value = "v"}));
+  REQUIRE(world.insist(0, DeleteRangeRequest{.range = {"deleted", ""}}));
+  world.cluster.wait(5 * kSecond);
+  world.cluster.node(founders).start();
+  const Micros until = world.cluster.world.now() + 5 * kSecond;
+  world.cluster.net->drop = [&](int, int to, const node::PeerMessage& message) {
+    const auto* gossip = std::get_if<ap::Message>(&message);
+    return to == founders && world.cluster.world.now() < until && gossip != nullptr &&
+           std::holds_alternative<ap::SyncRequest>(gossip->body);
+  };
+  const std::string violation = world.check_merge();
+  return world.has_key(0, "unstable") ? violation : "a key that nobody deleted is gone";
+}
+
+// The Raft group has a member whose gossip record was lost, for example in a crash.
+inline std::string only_raft_knows_member() {
+  QuietCluster world(Mode::kAp, 3, with_spares(1));
+  REQUIRE(world.insist(0, QuietCluster::change(KeyspaceRequest::Action::kCreate, "k/", Mode::kCp)));
+  start_spare(world, 3, false);
+  const MemberChangeRequest addition{.action = MemberChangeRequest::Action::kAdd,
+                                     .member = world.cluster.node(3).id(),
+                                     .peer = "n4:2380"};
+  world.cluster.node(0).post([&](const node::Machine& machine) {
+    machine.groups().log()->submit(node::internal_request(addition), [](const Reply&) {});
+  });
+  return world.becomes_ready(3) ? "" : "a Raft member is missing from the member list";
+}
+
 // The last of four voters is down and is removed while Raft cannot commit. Another one then loses
 // its disk. The operator destroys the first if its removal was acknowledged, and else restarts it.
 inline std::string removal_precedes_commit(bool has_keyspace) {

@@ -11,6 +11,7 @@ TEST_CASE("membership: founders that have lost their data merge with an added me
       CAPTURE(founders);
       CAPTURE(loss);
       CHECK(founders_forget_member(founders, loss) == "");
+      CHECK(unrelated_delete_precedes_merge(founders, loss) == "");
       CHECK(founders_collect_without_member(founders, loss) == "");
     }
   }
@@ -23,6 +24,10 @@ TEST_CASE("membership: an unreachable member stays until Raft has committed its 
 
 TEST_CASE("membership: a crash during the bootstrap does not cost a founder its vote") {
   CHECK(founder_first_hears_joiner() == "");
+}
+
+TEST_CASE("membership: every Raft member enters the member list") {
+  CHECK(only_raft_knows_member() == "");
 }
 
 TEST_CASE("membership: a node cannot add itself through a joining member") {

@@ -29,6 +29,7 @@ const Switch kSwitches[] = {
     CAPSTAN_SWITCH(ap::mutants, gap_forgotten),
     CAPSTAN_SWITCH(ap::mutants, surviving_write_discarded),
     CAPSTAN_SWITCH(ap::mutants, stable_write_discarded),
+    CAPSTAN_SWITCH(ap::mutants, horizon_sent_first),
     CAPSTAN_SWITCH(ap::mutants, forgotten_member_ignored),
     CAPSTAN_SWITCH(ap::mutants, eviction_skips_log),
     CAPSTAN_SWITCH(ap::mutants, joiner_admits_anyone),
