@@ -119,7 +119,7 @@ void StaleWrites::write_deletes() {
     ++count;
   }
   if (count == 0) return;
-  journal_.report({false, "outlived",
+  journal_.report({true, "outlived",
                    std::to_string(count) +
                        " unreplicated values were discarded because they are older than "
                        "garbage-collected tombstones; see `capstan conflicts`"});

@@ -190,8 +190,7 @@ constexpr Option kOptions[] = {
     {"confirm", kText, "NAME", "", "", "remove, drop: confirm by repeating the name",
      "members keyspace"},
     {"force", kSwitch, "", "", "",
-     "remove: proceed without a majority; safe only if the other side will not remove this one. "
-     "Keyspaces can lose their quorum permanently (AP)",
+     "remove: proceed without a majority; can split the cluster or disable its keyspaces (AP)",
      "members"},
     {"for", kDuration, "TIME", "60s", "s", "duration of the fault", "lab"},
     {"endpoints", kText, "HOST:PORT,...", "127.0.0.1:2379", "",

@@ -35,6 +35,15 @@ std::uint64_t first_broken(ScheduleOptions options, std::uint64_t count) {
 
 }  // namespace
 
+// The servers of release 0.2.0 behave like this mutant.
+TEST_CASE("mutants: the holder discards a stale write if the server does not pull first") {
+  mutants::horizon_sent_first = true;
+  CHECK(old_value_meets_forgotten_delete(true) == "");
+  mutants::outlived_return = true;
+  CHECK(old_value_meets_forgotten_delete(true) != "");
+  mutants::horizon_sent_first = mutants::outlived_return = false;
+}
+
 TEST_CASE("mutants: every broken rule of the replica is caught") {
   struct Row {
     const char* name;

@@ -170,6 +170,10 @@ inline std::string old_value_meets_forgotten_delete(bool asks) {
     deliver_beat(s, other, first);
     s.tick(first, 12);
     s.deliver(first, other);
+    // B serves A only after it has pulled the old value.
+    if (!asks || round < 10) continue;
+    deliver_beat(s, first, other);
+    s.tick(other, 12);
   }
   if (!s.replica(first).vector().covers(all)) return "never told";
   if (s.value(first, "a")) return "a deleted value came back";
