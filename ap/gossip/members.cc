@@ -53,7 +53,7 @@ Reply removal_pending(const std::string& name, bool evicted) {
   reply.detail = "unknown: " + name +
                  (evicted ? " was unreachable, and the Raft group of the keyspaces has not "
                             "committed its removal yet. Keep its data directory until it "
-                            "disappears from the member list. Start it if that group lacks a quorum."
+                            "disappears from the member list. Start it if Raft lacks a quorum."
                           : " has not finished handing over its data. Keep it running until it "
                             "disappears from the member list, or repeat the command with a longer "
                             "timeout.");

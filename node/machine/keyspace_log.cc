@@ -291,7 +291,7 @@ void KeyspaceLog::follow_members() {
   own_.await(std::move(awaited), raft.standing() == cp::Standing::kNormal || raft.leader());
   if (requests_.waits() || !raft.established()) return;
   // The gossip record of an addition can be lost in a crash, or with the member that made it.
-  const auto is_listed = [this](const Member& each) { return own_.members().group().find(each.id); };
+  const auto is_listed = [&](const Member& each) { return own_.members().group().find(each.id); };
   if (own_.members().counts(config_.self) && !std::ranges::all_of(config.members, is_listed) &&
       !mutants::raft_member_unlisted) {
     own_.follow(config.members, {});

@@ -317,6 +317,10 @@ std::vector<int> MemberChanges::settled_group() {
       continue;
     }
     if (group != nullptr && seen.group() != *group) return {};
+    // Gossip must list every member that the Raft log has.
+    const cp::Engine* log = node->machine()->log();
+    const auto is_listed = [&](const Member& member) { return seen.group().find(member.id); };
+    if (log != nullptr && !std::ranges::all_of(log->raft().config().members, is_listed)) return {};
     group = &seen.group();
   }
   if (group == nullptr) return {};

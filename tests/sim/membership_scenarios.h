@@ -5,11 +5,11 @@
 
 #include <algorithm>
 #include <cstdint>
+#include <map>
 #include <memory>
 #include <optional>
 #include <string>
 #include <variant>
-#include <vector>
 
 #include "tests/sim/quiet_cluster.h"
 
@@ -50,8 +50,7 @@ class GrownCluster : public QuietCluster {
 
   explicit GrownCluster(int founders)
       : QuietCluster(Mode::kAp, founders, with_spares(1)), added_(founders) {
-    copies_.reserve(founders);
-    for (int node = 0; node < founders; ++node) copies_.push_back(cluster.node(node).back_up());
+    for (int node = 0; node < founders; ++node) copies_[node] = cluster.node(node).back_up();
     start_spare(*this, added_, true);
     REQUIRE(becomes_ready(added_));
     REQUIRE(insist(0, PutRequest{.key = "shared", .value = "v"}));
@@ -88,7 +87,7 @@ class GrownCluster : public QuietCluster {
 
  private:
   int added_;
-  std::vector<std::shared_ptr<const Backup>> copies_;
+  std::map<int, std::shared_ptr<const Backup>> copies_;
 };
 
 inline std::string founders_forget_member(int founders, GrownCluster::Loss loss) {
