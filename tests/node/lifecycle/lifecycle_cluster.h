@@ -51,7 +51,7 @@ struct LifecycleNode {
   std::map<MemberId, LifecycleNode*> links;
   std::map<MemberId, std::pair<NodeId, VersionVector>> heartbeats;
   MemberId former_replica;  // has left the store's group
-  bool founded = false;  // the driver would have activated the newest cluster version
+  bool founded = false;     // the driver would have activated the newest cluster version
 };
 
 struct LifecycleCluster {
