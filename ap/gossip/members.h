@@ -52,7 +52,7 @@ class Members {
   // The same, with addresses for links. One that was removed has none, one that joins those it was
   // told of.
   std::vector<Member> linked() const;
-  // Members that were removed with --force. They are dialled for a day after the last start or
+  // Members that were evicted or forced out. They are dialled for a day after the last start or
   // membership change, to find out whether they continued as a separate cluster.
   std::vector<Member> probed() const;
   // A log is to go with the cluster, and to begin here; everybody hears of it.

@@ -3,6 +3,9 @@
 #include <doctest/doctest.h>
 
 #include <string>
+#include <utility>
+
+#include "engine/write_timeout.h"
 
 namespace capstan::node {
 namespace {
@@ -49,6 +52,26 @@ TEST_CASE_FIXTURE(Waits, "wait queue: a request that waits again is left for the
   add("r", 10);
   CHECK(wake(0) == "r");
   CHECK(wake(0) == "a");
+}
+
+TEST_CASE("wait queue: a wait uses up a timeout, and preserves the special values") {
+  const auto left_after_one_second = [](Micros timeout) {
+    WaitQueue queue{"n1"};
+    Request request;
+    request.timeout = timeout;
+    Micros left = kSecond;
+    queue.add(
+        std::move(request), [](const Reply&) {},
+        {[](const Request&) { return true; }, 5 * kSecond, {Reason::kRecovering, ""}},
+        [&](const Request& resumed, const Answer&) { left = resumed.timeout; });
+    queue.begin_turn({kSecond, 0});
+    queue.wake();
+    return left;
+  };
+  CHECK(left_after_one_second(3 * kSecond) == 2 * kSecond);
+  CHECK(left_after_one_second(kSecond) == kTick);
+  CHECK(left_after_one_second(0) == 0);
+  CHECK(left_after_one_second(kUntilDecided) == kUntilDecided);
 }
 
 TEST_CASE_FIXTURE(Waits, "wait queue: a full or stopped queue refuses requests") {
