@@ -12,7 +12,8 @@ enum class ClusterVersion : std::uint8_t {
   k1 = 1,  // Capstan 0.1.0, which does not negotiate
   k2 = 2,
   k3 = 3,  // quorum messages, and more settings in keyspace rules
-  kNewest = k3,
+  k4 = 4,  // AP expiry that keeps concurrent renewals
+  kNewest = k4,
 };
 
 struct NodeVersions {
