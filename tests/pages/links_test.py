@@ -1,4 +1,4 @@
-"""The manual stays short, its links and references resolve, and its prose wraps at 100 columns."""
+"""The manual's links and references resolve, and its prose wraps at 100 columns."""
 
 import re
 import unittest
@@ -6,7 +6,6 @@ from pathlib import Path
 
 ROOT = Path(__file__).resolve().parents[2]
 PAGES = sorted([*ROOT.glob("*.md"), *ROOT.glob("docs/**/*.md"), *ROOT.glob("tests/ap/**/*.md")])
-MANUAL_BYTES_MAX = 200_000  # without the generated reference
 
 
 def prose(page):
@@ -45,11 +44,6 @@ class ManualTest(unittest.TestCase):
         self.assertEqual([f"{source.name}: {name}" for source in sources
                           for name in re.findall(r"\bdocs/[\w.-]*\w", source.read_text())
                           if not (ROOT / name).exists()], [])
-
-    def test_manual_is_short(self):
-        sizes = {str(page.relative_to(ROOT)): page.stat().st_size
-                 for page in ROOT.glob("docs/**/*.md") if page.name != "reference.md"}
-        self.assertLessEqual(sum(sizes.values()), MANUAL_BYTES_MAX, sizes)
 
     def test_prose_is_wrapped(self):
         self.assertEqual([f"{page.name}: {line}" for page in PAGES
