@@ -329,7 +329,18 @@ void Engine::State::retry_held() {
   const auto serve = [this](HeldRequests::Held& one) {
     Request& request = one.request;
     std::optional<Refusal> why = access.denied(request.caller, request.body, clock.now());
-    const std::expected<bool, Refusal> is_ready = levels.is_ready(request, one.barrier);
+    const bool writes = is_write(request.body);
+    // An earlier attempt can have been applied while this one waited.
+    const bool repeats =
+        writes && request_ids.find(request.request_id) && !mutants::held_retry_refused;
+    const std::expected<bool, Refusal> is_ready =
+        levels.is_ready(request, repeats ? ReadBarrier() : one.barrier);
+    // The node routes such a write again, and holds it until the switch is over.
+    if (!why && writes && one.barrier.round != 0 && !request.epoch &&
+        traits_of(request.body).scope == traits::kKeys && !mutants::held_write_meets_fence &&
+        (fenced.covers_all() || fenced.touched_by(request.body))) {
+      why = {Reason::kWrongEpoch, "refused: these keys are switching to CP mode. Not applied."};
+    }
     if (!why && !is_ready) why = is_ready.error();
     if (!why && !mutants::stopped_merge_awaited) why = merge_refusal(request);
     if (!why && clock.now().monotonic >= one.deadline) {
@@ -349,8 +360,7 @@ void Engine::State::retry_held() {
       return true;
     }
     const auto& gate = request.caller.gate;
-    const bool full =
-        gate && !is_write(request.body) && gate->admit_reply() == ReplyGate::State::kWait;
+    const bool full = gate && !writes && gate->admit_reply() == ReplyGate::State::kWait;
     if (full || !*is_ready || must_wait(request)) return false;
     std::visit(Submission(*this, request, one.answer), std::as_const(request.body));
     return true;

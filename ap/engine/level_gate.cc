@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <utility>
+#include <variant>
 
 #include "ap/engine/mutants.h"
 #include "core/util/check.h"
@@ -10,8 +11,19 @@
 namespace capstan::ap {
 namespace {
 
+// The level at which the request reads before it runs.
 ConsistencyLevel barrier_level(const Request& request) {
-  const ConsistencyLevel level = request.levels.read;
+  using enum ConsistencyLevel;
+  const Consistency levels = request.levels;
+  if (!is_write(request.body)) return levels.read;
+  // No stored data has the ID that the node draws for a lease.
+  const auto* grant = std::get_if<LeaseGrantRequest>(&request.body);
+  if (levels.read == kBounded || (grant != nullptr && grant->id == 0)) return kLocal;
+  if (!is_blind_write(request.body)) return mutants::blind_delete ? kLocal : levels.read;
+  return mutants::blind_overwrite ? kLocal : std::min(levels.read, levels.write);
+}
+
+ConsistencyLevel voting_level(ConsistencyLevel level) {
   return level == ConsistencyLevel::kBounded ? ConsistencyLevel::kAll : level;
 }
 
@@ -37,23 +49,22 @@ bool LevelGate::is_fresh(Micros max_age) const {
 }
 
 std::expected<ReadBarrier, Refusal> LevelGate::admit(const Request& request) {
-  const Consistency levels = request.levels;
-  const bool is_bounded = levels.read == ConsistencyLevel::kBounded;
-  const bool reads =
-      is_bounded || mutants::blind_delete ? !is_write(request.body) : !is_blind_write(request.body);
-  if (!reads || (is_bounded && is_fresh(levels.max_age())) || replica_.peers().all().empty()) {
+  const ConsistencyLevel level = barrier_level(request);
+  if (!needs_peers(level) || replica_.peers().all().empty() ||
+      (level == ConsistencyLevel::kBounded && is_fresh(request.levels.max_age()))) {
     return ReadBarrier();
   }
-  if (const auto cause = quorums_.shortage(barrier_level(request))) {
-    return std::unexpected(refusal(levels, levels.read, *cause));
+  if (const auto cause = quorums_.shortage(voting_level(level))) {
+    return std::unexpected(refusal(request.levels, level, *cause));
   }
-  return ReadBarrier{quorums_.join_round(), now_.monotonic};
+  return ReadBarrier{quorums_.join_round(), now_.monotonic, level};
 }
 
 std::expected<bool, Refusal> LevelGate::is_ready(const Request& request, ReadBarrier barrier) {
   if (barrier.round == 0) return true;
-  const ConsistencyLevel level = barrier_level(request);
+  const ConsistencyLevel level = voting_level(barrier.level);
   if (quorums_.confirms_read(level, barrier.round)) {
+    read_round_ = std::max(read_round_, barrier.round);
     if (level == ConsistencyLevel::kAll) {
       complete_at_ = std::max(complete_at_.value_or(barrier.since), barrier.since);
     }
@@ -63,7 +74,7 @@ std::expected<bool, Refusal> LevelGate::is_ready(const Request& request, ReadBar
   if (!cause && now_.monotonic - barrier.since >= level_wait(request)) {
     cause = "did not sync with enough intact replicas within " + seconds_text(level_wait(request));
   }
-  if (cause) return std::unexpected(refusal(request.levels, request.levels.read, *cause));
+  if (cause) return std::unexpected(refusal(request.levels, barrier.level, *cause));
   quorums_.keep_asking();
   return false;
 }
@@ -75,21 +86,30 @@ std::optional<Refusal> LevelGate::write_refusal(const Request& request) {
 }
 
 // A write without an effect, such as the delete of a missing key, relies on all earlier writes.
+// It needs no second round if the votes of its read already cover them.
 Answer LevelGate::confirming(const Request& request, Answer answer) {
   ++open_writes_;
-  return [this, level = request.levels.write, deadline = now_.monotonic + level_wait(request),
-          answer = std::move(answer)](Reply&& reply) mutable {
-    if (reply.outcome == Outcome::kFailed || reply.outcome == Outcome::kUnknown) {
-      --open_writes_;
-      return answer(std::move(reply));
-    }
-    const WriteId id = reply.write_id;
-    VersionVector wanted =
-        id.sequence ? VersionVector{{id.actor, id.sequence}} : replica_.visible_vector();
-    const std::uint64_t round = quorums_.join_round(wanted);
-    writes_[level == ConsistencyLevel::kAll].emplace_back(std::move(reply), std::move(answer),
-                                                          std::move(wanted), round, deadline);
-  };
+  const bool has_read = needs_peers(barrier_level(request));
+  return
+      [this, level = request.levels.write, deadline = now_.monotonic + level_wait(request),
+       read_round = has_read ? read_round_ : 0, answer = std::move(answer)](Reply&& reply) mutable {
+        if (reply.outcome == Outcome::kFailed || reply.outcome == Outcome::kUnknown) {
+          --open_writes_;
+          return answer(std::move(reply));
+        }
+        const WriteId id = reply.write_id;
+        VersionVector wanted =
+            id.sequence ? VersionVector{{id.actor, id.sequence}} : replica_.visible_vector();
+        const bool may_be_confirmed = !id.sequence && read_round != 0;
+        if (const int held =
+                may_be_confirmed ? quorums_.confirms_write(level, read_round, wanted) : 0) {
+          return finish({std::move(reply), std::move(answer), {}, read_round, deadline}, level,
+                        held, "");
+        }
+        const std::uint64_t round = quorums_.join_round(wanted);
+        writes_[level == ConsistencyLevel::kAll].emplace_back(std::move(reply), std::move(answer),
+                                                              std::move(wanted), round, deadline);
+      };
 }
 
 void LevelGate::finish(Write write, ConsistencyLevel level, int holders, const std::string& cause) {

@@ -2,10 +2,18 @@
 //
 //   admit() ─► held until is_ready() ─► runs locally ─► its reply waits in confirming()
 //
-// A write whose effect depends on stored data, such as a delete, first reads at its read level.
-// A bounded read on a replica that may be too old becomes a read at `all`.
+// A write first reads at its read level. One that only adds or overwrites reads at the weaker of
+// its two levels. A bounded read on a replica that may be too old becomes a read at `all`.
 //
-// Invariant: a request fails only before it has run. An unconfirmed write has an unknown outcome.
+// Invariants:
+//   G1  A request fails only before it has run. An unconfirmed write has an unknown outcome.
+//   G2  At `quorum`, a request runs on a replica that holds every write that was acknowledged at
+//       `quorum` before the request began. A write therefore follows those writes causally, and no
+//       conflict rule or clock decides between them.
+//
+// Even a plain put needs that read. It must get a later timestamp than the value that it replaces,
+// and it removes only the increments, elements and TTL that it has seen. To apply it at once and
+// again after the votes would let readers and watchers see it twice.
 #pragma once
 
 #include <array>
@@ -29,6 +37,7 @@ inline bool needs_peers(ConsistencyLevel level) {
 struct ReadBarrier {
   std::uint64_t round = 0;  // 0: nothing
   Micros since = 0;
+  ConsistencyLevel level = ConsistencyLevel::kLocal;  // as the client knows it
 };
 
 class LevelGate {
@@ -72,6 +81,7 @@ class LevelGate {
   std::array<std::deque<Write>, 2> writes_;  // at `quorum` and at `all`, by round
   std::size_t open_writes_ = 0;
   Micros next_expiry_check_ = 0;
+  std::uint64_t read_round_ = 0;       // the latest round that has ended a barrier
   std::optional<Micros> complete_at_;  // the start of the latest confirmed read at `all`
 };
 

@@ -33,6 +33,9 @@ CAPSTAN_ENGINE_MUTANT(all_reads_majority);         // a majority suffices for a 
 CAPSTAN_ENGINE_MUTANT(all_writes_majority);        // and for a write
 CAPSTAN_ENGINE_MUTANT(bound_ignored);              // a bounded read is always local
 CAPSTAN_ENGINE_MUTANT(blind_delete);               // a delete does not read first
+CAPSTAN_ENGINE_MUTANT(blind_overwrite);            // nor does a write that adds or overwrites
+CAPSTAN_ENGINE_MUTANT(held_retry_refused);         // a waiting retry fails after its write has run
+CAPSTAN_ENGINE_MUTANT(held_write_meets_fence);     // a switch refuses the writes that are reading
 CAPSTAN_ENGINE_MUTANT(rebuilt_replica_votes);      // it counts as soon as one peer has filled it
 CAPSTAN_ENGINE_MUTANT(restored_replica_votes);     // a replica from a backup counts at once
 CAPSTAN_ENGINE_MUTANT(rebuild_forgotten);          // it counts again after a restart

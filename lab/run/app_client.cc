@@ -76,9 +76,7 @@ void AppClient::check_homes() {
 ClientRequest AppClient::request_for(TxnRequest txn, Consistency levels, std::string token) const {
   txn.in_order = true;
   ClientRequest request(std::move(txn));
-  // The history needs the replaced values. That must not add a quorum read to a blind write.
-  if (levels.read == ConsistencyLevel::kQuorum && is_blind_write(request.body))
-    levels.read = ConsistencyLevel::kLocal;
+  // The history needs the replaced values.
   for (RequestOp& op : std::get<TxnRequest>(request.body).success) {
     if (auto* put = std::get_if<PutRequest>(&op.op)) put->prev_kv = true;
     if (auto* erase = std::get_if<DeleteRangeRequest>(&op.op)) erase->prev_kv = true;

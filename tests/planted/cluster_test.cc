@@ -239,6 +239,12 @@ TEST_CASE("cluster mutants: quorums overlap") {
   check_scenario_catches(capstan::mutants::deleted_store_is_new, holder_loses_store);
 }
 
+TEST_CASE("cluster mutants: a write at quorum reads first") {
+  check_scenario_catches(ap::mutants::blind_overwrite, write_meets_lagging_replica);
+  check_scenario_catches(ap::mutants::held_retry_refused, retry_waits_beside_first_attempt);
+  check_scenario_catches(ap::mutants::held_write_meets_fence, quorum_requests_cross_switches);
+}
+
 TEST_CASE("cluster mutants: a request waits only for a quorum that is possible") {
   check_scenario_catches(ap::mutants::opening_peer_unreachable, quorum_requests_cross_switches);
   check_scenario_catches(ap::mutants::rebuilt_peer_awaited, quorum_needs_rebuilt_peer);

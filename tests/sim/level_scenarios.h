@@ -43,6 +43,38 @@ inline std::string quorum_read_at(QuietCluster& world, int node) {
   return range == nullptr ? "refused" : range->count == 1 ? "found" : "stale";
 }
 
+// Node 2 misses an increment, and has the slower clock. Its client then overwrites the counter.
+inline std::string write_meets_lagging_replica() {
+  QuietCluster world(Mode::kAp);
+  world.cluster.node(0).shift_wall(200 * kMillisecond);
+  world.cluster.net->drop = [](int, int to, const node::PeerMessage& message) {
+    return to == 2 && QuietCluster::carries_ap_writes(message);
+  };
+  REQUIRE(ask_at(world, 0, "quorum", redis_command({"incrby", "a", "5"})).outcome == Outcome::kOk);
+  world.cluster.world.after(50 * kMillisecond, [&] { world.cluster.net->drop = nullptr; });
+  REQUIRE(ask_at(world, 2, "quorum", PutRequest{.key = "a", .value = "0"}).outcome == Outcome::kOk);
+  const Reply reply = ask_at(world, 1, "quorum", kLevelGet);
+  const std::string value = std::get<RangeResult>(reply.body).kvs.at(0).value;
+  return value == "0" ? "" : "the counter is " + value;
+}
+
+// Two attempts of one write wait for their reads. Only the first gets its votes.
+inline std::string retry_waits_beside_first_attempt() {
+  std::optional<Outcome> retry;
+  Options options;
+  options.delay_min = options.delay_max = 20 * kMillisecond;
+  QuietCluster world(Mode::kAp, 3, options);
+  Request request = request_at("quorum", kLevelPut);
+  request.request_id = "once";
+  world.cluster.node(0).submit(request, [](const Reply&) {});
+  world.cluster.wait(10 * kMillisecond);
+  world.cluster.net->drop = [](int from, int, const node::PeerMessage&) { return from == 0; };
+  world.cluster.node(0).submit(request, [&](const Reply& reply) { retry = reply.outcome; });
+  world.cluster.wait(10 * kSecond);
+  REQUIRE(world.has_key(0, kLevelPut.key));
+  return retry == Outcome::kUnknown ? "" : "the outcome of the retry is not unknown";
+}
+
 // One of two holders loses its disk, and is filled by the member that lacks the write.
 inline std::string holder_is_rebuilt(bool restarts) {
   QuietCluster world(Mode::kAp);
@@ -108,7 +140,7 @@ inline std::string excluded_member_writes() {
   world.cluster.net->drop = [](int, int, const node::PeerMessage& message) {
     return std::holds_alternative<cp::Message>(message);
   };
-  const Outcome outcome = ask_at(world, excluded, "quorum", kLevelPut).outcome;
+  const Outcome outcome = ask_at(world, excluded, "write=quorum", kLevelPut).outcome;
   return outcome == Outcome::kOk ? "a quorum confirms a write behind the cutover" : "";
 }
 

@@ -3,6 +3,7 @@
 
 #include <algorithm>
 #include <string>
+#include <vector>
 
 #include "tests/sim/level_scenarios.h"
 
@@ -35,7 +36,7 @@ double round_trips(QuietCluster& world, int node, std::string_view levels,
   return static_cast<double>(longest) / kLevelRoundTrip;
 }
 
-TEST_CASE("levels: an AP request at quorum or all costs one round trip") {
+TEST_CASE("levels: at quorum or all, an AP read costs one round trip and a write two") {
   QuietCluster world(Mode::kAp, 3, distant_members());
   for (int i = 0; i < 4000; ++i) {  // the other members write too
     world.cluster.world.after(3 * kMillisecond * i, [&, i] {
@@ -43,15 +44,55 @@ TEST_CASE("levels: an AP request at quorum or all costs one round trip") {
     });
   }
   for (const char* level : {"quorum", "all"}) {
-    CHECK(round_trips(world, 0, level, kLevelPut) == doctest::Approx(1).epsilon(0.05));
+    CHECK(round_trips(world, 0, level, kLevelPut) == doctest::Approx(2).epsilon(0.05));
     CHECK(round_trips(world, 0, level, kLevelGet) == doctest::Approx(1).epsilon(0.05));
   }
   const DeleteRangeRequest erase{{"a", ""}};
   CHECK(round_trips(world, 0, "quorum", erase) == doctest::Approx(2).epsilon(0.05));
   CHECK(round_trips(world, 0, "write=quorum", erase) < 1.1);
+  CHECK(round_trips(world, 0, "write=quorum", kLevelPut) < 1.1);
+  CHECK(round_trips(world, 0, "quorum", LeaseGrantRequest{.ttl = 60}) < 1.1);
   CHECK(round_trips(world, 0, "bounded:1s", kLevelGet) < 0.1);
   REQUIRE(world.insist(0, kLevelPut));
   CHECK(round_trips(world, 0, "default", SessionRequest{.replicas = 2, .wait = kSecond}) < 1.1);
+}
+
+TEST_CASE("levels: a write without an effect costs one round trip on replicas that agree") {
+  QuietCluster world(Mode::kAp, 3, distant_members());
+  REQUIRE(ask_at(world, 1, "all", kLevelPut).outcome == Outcome::kOk);
+  for (const char* level : {"quorum", "all"}) {
+    for (const TxnRequest& body :
+         {redis_command({"del", "b"}), redis_command({"sadd", "a", "m"})}) {
+      CHECK(round_trips(world, 0, level, body) == doctest::Approx(1).epsilon(0.05));
+    }
+  }
+}
+
+TEST_CASE("levels: a write that only adds or overwrites needs no more peers than its write level") {
+  QuietCluster world(Mode::kAp);
+  world.cluster.faults->cut({{0}, {1, 2}});
+  world.cluster.wait(3 * kSecond);
+  for (const RequestBody& body : std::vector<RequestBody>{
+           kLevelPut, redis_command({"set", "a", "get", "px", "9000"}),
+           redis_command({"incr", "n"}), redis_command({"hset", "h", "f", "v"}),
+           redis_command({"rpush", "l", "v"})}) {
+    CHECK(ask_at(world, 0, "read=quorum", body).outcome == Outcome::kOkLocal);
+    CHECK(ask_at(world, 1, "read=all,write=quorum", body).outcome == Outcome::kOk);
+  }
+  for (const TxnRequest& body :
+       {redis_command({"set", "a", "v", "GET"}), redis_command({"del", "a"}),
+        redis_command({"pexpire", "a", "9000"}), redis_command({"pfmerge", "x", "y"})}) {
+    CHECK(ask_at(world, 0, "read=quorum", body).reason == Reason::kNoQuorum);
+    CHECK(ask_at(world, 1, "read=all,write=quorum", body).reason == Reason::kNoQuorum);
+  }
+}
+
+TEST_CASE("levels: a write at quorum follows the earlier writes that its node lacks") {
+  CHECK(write_meets_lagging_replica() == "");
+}
+
+TEST_CASE("levels: a retry does not fail after its first attempt has run") {
+  CHECK(retry_waits_beside_first_attempt() == "");
 }
 
 TEST_CASE("levels: a linearizable read costs no more round trips than a write") {
@@ -72,7 +113,7 @@ TEST_CASE("levels: each side of a partition serves what it can, and refuses the 
     world.cluster.wait(5 * kSecond);
     world.cluster.faults->cut({{0}, {1, 2}});
     if (mode == Mode::kAp)
-      CHECK(ask_at(world, 0, "quorum", kLevelPut).outcome == Outcome::kUnknown);
+      CHECK(ask_at(world, 0, "write=quorum", kLevelPut).outcome == Outcome::kUnknown);
     world.cluster.wait(3 * kSecond);
     const Micros start = world.cluster.world.now();
     for (const char* level : {"local", "session", "bounded:10s"}) {
@@ -92,7 +133,7 @@ TEST_CASE("levels: each side of a partition serves what it can, and refuses the 
 
 TEST_CASE("levels: the retry of an unknown write waits for its quorum and applies once") {
   QuietCluster world(Mode::kAp);
-  Request request = request_at("quorum", redis_command({"incr", "a"}));
+  Request request = request_at("write=quorum", redis_command({"incr", "a"}));
   request.request_id = "once";
   const int cut = world.cluster.faults->cut({{0}, {1, 2}});
   CHECK(reply_to(world, 0, request).outcome == Outcome::kUnknown);

@@ -98,6 +98,7 @@ const Switch kSwitches[] = {
     CAPSTAN_SWITCH(ap::mutants, all_writes_majority),
     CAPSTAN_SWITCH(ap::mutants, bound_ignored),
     CAPSTAN_SWITCH(ap::mutants, blind_delete),
+    CAPSTAN_SWITCH(ap::mutants, blind_overwrite),
     CAPSTAN_SWITCH(node::mutants, cp_session_ignored),
     CAPSTAN_SWITCH(node::mutants, token_not_advanced),
     CAPSTAN_SWITCH(node::mutants, cold_rows_not_awaited),
