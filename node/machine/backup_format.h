@@ -3,6 +3,7 @@
 // The trailing SHA-256 is not handled here: net::BackupCall adds it and BackupVerifier checks it.
 #pragma once
 
+#include <algorithm>
 #include <array>
 #include <cstdint>
 #include <functional>
@@ -16,13 +17,14 @@
 #include "core/api/group_id.h"
 #include "core/api/keyspace.h"
 #include "core/storage/table_snapshot.h"
+#include "core/util/cluster_version.h"
 #include "core/util/coding.h"
 #include "core/util/time.h"
 #include "cp/raft/message.h"
 
 namespace capstan::node {
 
-inline constexpr std::uint32_t kBackupVersion = 3;
+inline constexpr std::uint32_t kBackupVersion = 4;
 // etcd clients require the size without the hash to be a multiple of this.
 inline constexpr std::size_t kBackupAlignment = 512;
 
@@ -39,7 +41,7 @@ struct BackupStore {
 };
 
 struct BackupManifest {
-  std::uint32_t version = 2;  // 3 only if the keyspace rules need it
+  std::uint32_t version = 2;  // 3 if the keyspace rules need it; 4 from cluster version 4
   ClusterId cluster = {};
   cp::EntryId applied = {};  // zero without a CP store
   Revision revision = {};    // of the default store
@@ -54,6 +56,10 @@ struct BackupManifest {
   friend bool operator==(const BackupManifest&, const BackupManifest&) = default;
 
   GroupId default_store() const { return mode == Mode::kCp ? kRaftGroup : GroupId{1}; }
+  // The oldest cluster version at which a restored cluster may start.
+  ClusterVersion cluster_version() const {
+    return static_cast<ClusterVersion>(std::max<std::uint32_t>(version, 2));
+  }
 };
 
 // The stores of one node at one instant.
@@ -62,8 +68,12 @@ struct NodeSnapshot {
   std::vector<std::unique_ptr<TableSnapshot>> rows = {};  // parallel to manifest.stores
   std::optional<GroupId> default_keys = {};  // their store, after a switch of the default keyspace
 
+  // A backup holds the rows as they are stored, so an older release must refuse it.
+  void note_cluster_version(ClusterVersion active) {
+    if (active >= ClusterVersion::k4) manifest.version = 4;
+  }
   void describe(const KeyspaceRules& rules) {
-    if (rules.needs_version_3()) manifest.version = 3;
+    if (rules.needs_version_3() && manifest.version < 3) manifest.version = 3;
     manifest.default_has_switched = rules.default_has_switched();
     if (manifest.default_has_switched) default_keys = rules.own().group();
   }

@@ -171,6 +171,7 @@ class BackupService::Stream final : public BackupStream {
                            .member = config.name,
                            .time = service_.groups_.now().wall,
                            .warnings = {warnings.begin(), warnings.end()}}};
+    snapshot.note_cluster_version(config.cluster_version());
     // A node that was catching up may have learned only now that auth is enabled.
     std::optional<Refusal> refused = denied();
     if (!refused && !knows_keyspaces) refused = not_ready("has not loaded the keyspace list");

@@ -90,6 +90,7 @@ Result<NodeSnapshot> OfflineBackup::snapshot() {
   identity_ = *std::move(identity);
   snapshot_.manifest = {
       .cluster = identity_.cluster, .mode = identity_.mode, .member = identity_.name};
+  snapshot_.note_cluster_version(identity_.cluster_version);
   rules_ = KeyspaceRules(identity_.mode);
   uses_raft_ = identity_.mode == Mode::kCp;
   Status added = uses_raft_ ? Status() : add_ap_store(rules_.own());

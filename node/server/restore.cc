@@ -56,8 +56,10 @@ Status check_restore_flags(const BackupManifest& source, const ServeConfig& conf
                     " is required, because the source cluster used it. To change the mode, run "
                     "capstan switch-mode --default after the restore.");
   }
-  if (source.version >= 3 && config.max_cluster_version < ClusterVersion::k3) {
-    return fail(ErrorCode::kInvalid, "the keyspace rules of the source need cluster version 3.");
+  if (source.version >= 3 && config.max_cluster_version < source.cluster_version()) {
+    return fail(ErrorCode::kInvalid, "the data of the source needs cluster version " +
+                                         std::to_string(number_of(source.cluster_version())) +
+                                         "; raise --max-cluster-version.");
   }
   if (source.stores.size() > 1 && config.members.size() > kMembersMax) {
     return fail(ErrorCode::kInvalid, "a cluster with keyspaces supports at most " +
@@ -125,8 +127,7 @@ Result<Restored> restore_source(const RestoreSource& source, const ServeConfig& 
     if (status && id != root_id) status = end_restore(data);
   }
   DataDir& root = stores.at(root_id);
-  root.identity.cluster_version =
-      done.source.version >= 3 ? ClusterVersion::k3 : ClusterVersion::k2;
+  root.identity.cluster_version = done.source.cluster_version();
   if (status && done.source.default_has_switched) {
     status = record_default_switch(config.data_dir, root.identity.node);
   }

@@ -7,8 +7,8 @@ import subprocess
 import threading
 from contextlib import contextmanager
 
-from cluster import (AP_IN_CP, MODES, Cluster, Skip, assert_equal, case, cluster_case,
-                     eventually_equal, main, wait_until)
+from cluster import (AP_IN_CP, MODES, NEWEST_VERSION, Cluster, Skip, assert_equal, case,
+                     cluster_case, eventually_equal, main, wait_until)
 
 EXPIRY = 4_000_000_000
 
@@ -170,6 +170,25 @@ def directory_of_a_node_killed_during_a_switch_to(old, mode):
             assert_equal(len(new.nodes[0].redis("KEYS", "a/*")), 2001)
             switch(new.nodes[0], "a/", mode)
     thread.join()
+
+
+@cluster_case(MODES, ["backup", "--from-data-dir=n1"], size=1)
+def a_restore_keeps_the_newest_cluster_version(old, mode, source):
+    """An older cluster version would misread the rows, even before the other members start."""
+    n1 = old.nodes[0]
+    eventually_equal(lambda: n1.status()["cluster_version"], NEWEST_VERSION)
+    n1.redis("SET", "a", "1", "EXAT", EXPIRY)
+    assert_equal(json.loads(n1.cli("backup", "backup", "--json").stdout)["format"], NEWEST_VERSION)
+    old.kill()
+    with Cluster(mode, size=3 if source == "backup" else 1, start=False) as new:
+        node = new.nodes[0]
+        held = old.run("restore-backup", source, *node.serve_flags(),
+                       f"--max-cluster-version={NEWEST_VERSION - 1}", check=False)
+        assert_equal((held.returncode, node.data.exists()), (2, False))
+        assert f"cluster version {NEWEST_VERSION}" in held.stderr, held
+        old.run("restore-backup", source, *node.serve_flags())
+        node.start()
+        assert_equal(node.status()["cluster_version"], NEWEST_VERSION)
 
 
 @cluster_case(MODES, size=1)
