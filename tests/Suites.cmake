@@ -81,9 +81,12 @@ set(durations
   app/keyspaces_process=55 app/long_range_process=30 app/members_process=40 app/npm=90 app/python=50
   app/redis=50 app/redis_sets=45 app/restore_process=20 app/tls_process=30 app/watch_process=20
   core/storage/lmdb_space=20 lab/commands/compare_process=60 lab/commands/maelstrom=25
-  lab/run/virtual=15 model/mode_switch=15 planted/ap=20 sim/sim=40 sim/timed=40)
+  lab/run/virtual=15 laws/refusal=20 laws/sequential=10
+  model/mode_switch=15 planted/ap=20 sim/sim=40 sim/timed=40)
 # Files with long seeded loops. NAME runs a fifth of the iterations, and NAME_all runs all of them.
 set(sampled ap/replica/schedule lab/run/virtual net/door/door_mutation sim/sim sim/timed)
+# These sample less than a fifth.
+list(APPEND sampled laws/refusal laws/sequential)
 # Files that run up to ten nodes under load.
 set(heavy lab/commands/compare_process)
 # Files that depend on the free disk space, which other nodes would change.
@@ -201,7 +204,7 @@ capstan_script(monitoring/prometheus 5 COMMAND sh ${root}/tests/monitoring/check
   ${release_build}/prometheus/usr/bin/promtool)
 capstan_script(soak/cp 45 EXIT_CODE COMMAND $<TARGET_FILE:soak> --seconds=40)
 capstan_script(soak/ap 25 EXIT_CODE COMMAND $<TARGET_FILE:soak> --mode=ap --seconds=20)
-foreach(page tutorial how-to keyspaces)
+foreach(page tutorial how-to keyspaces levels)
   capstan_script(pages/${page} 15
     COMMAND node ${root}/tests/pages/check.mjs ${program} ${root}/docs/${page}.md)
 endforeach()

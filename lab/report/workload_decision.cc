@@ -107,6 +107,8 @@ Decision decide(const WorkloadReport& report) {
     decision.text += " The application must use the CRDT commands.";
   if (chosen.level == ComparedLevel::kApSession)
     decision.text += " Its clients must pass their session tokens.";
+  if (chosen.level > ComparedLevel::kApQuorum)
+    decision.text += " Causal order holds only within one keyspace.";
   if (report.workload.faults.empty())
     decision.text += " The runs had no fault. A partition (--cut=n1) can change the answer.";
   if (!decision.choice->warnings.empty())

@@ -215,6 +215,50 @@ def stock_clients_get_the_default(cluster):
     assert_refused("ERR refused: WATCH requires CP mode", n1.redis, "WATCH", "k")
 
 
+@cluster_case(on="ap", flags=["--consistency=quorum"])
+def sequential_commands_behave_as_on_one_node(cluster):
+    wait_for_levels(cluster)
+    n1, n2, n3 = cluster.nodes
+    for node in (n1, n2):
+        node.lab("delay", to=[n3.name], delay_micros=40_000, for_micros=600_000_000)
+    rows = [("DEL @", "INCRBY @ 5", "SET @ 0", "OK", "GET @", "0"),
+            ("DEL @", "HINCRBY @ f 5", "HSET @ f 0", 0, "HGET @ f", "0"),
+            ("PFADD @ m", "DEL @", "PFADD @ m", 1, "PFCOUNT @", 1),
+            ("MAX.SET @ 9", "DEL @", "MAX.SET @ 5", "5", "MAX.GET @", "5"),
+            ("SET @ v", "DEL @", "SADD @ m", 1, "SCARD @", 1),
+            ("DEL @", "INCR @", "INCR @", 2, "GET @", "2")]
+    for number, (create, first, second, reply, read, value) in enumerate(rows):
+        def run(node, command):
+            return node.redis(*command.replace("@", f"k{number}").split())
+        run(n3, create)
+        run(n1, first)
+        assert_equal((second, run(n3, second), run(n2, read)), (second, reply, value))
+
+
+@cluster_case(on="ap")
+def the_token_of_a_writer_orders_two_keyspaces(cluster):
+    wait_for_levels(cluster)
+    n1, _, n3 = cluster.nodes
+    for prefix in ("post/", "comment/"):
+        n1.cli("keyspace", "create", prefix, "--mode=ap")
+    cluster.wait_ready()
+    reader, post = Redis(n3), "p" * 1000
+    for prefix in ("post/", "comment/"):
+        wait_until(lambda: reader.send("SET", prefix + "open", "1"))
+    isolate(cluster, n3)
+    n1.pipeline(("SET", f"post/{number}", post) for number in range(2000))
+    n1.redis("SET", "comment/1", n1.redis("CAPSTAN", "TOKEN"))
+    # The small comment passes, and the posts do not.
+    cluster.stall_copy(n3, post)
+    n3.lab("heal")
+    token = wait_until(lambda: reader.send("GET", "comment/1"))
+    assert_equal(reader.send("GET", "post/1999"), None)
+    assert_refused(STALE, reader.send, "CAPSTAN", "AFTER", token, 100)
+    cluster.heal()
+    reader.send("CAPSTAN", "AFTER", token, 30_000)
+    assert_equal(reader.send("GET", "post/1999"), post)
+
+
 @cluster_case(on="cp", flags=["--consistency=local"])
 def a_weak_default_leaves_coordination_linearizable(cluster):
     node = cluster.others(cluster.leader())[0]
