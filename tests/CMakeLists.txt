@@ -67,6 +67,8 @@ capstan_test_program(app_tests LINK ${all} ${doctest} FILES app/*.cc
   LOCAL python_test:walk_with_etcd3)
 capstan_test_program(lab_tests LINK ${all} ${doctest} FILES lab/*.cc)
 capstan_test_program(sim_tests LINK ${all} capstan_simulator ${doctest} FILES sim/*_test.cc)
+capstan_test_program(laws_tests LINK ${all} capstan_simulator capstan_test_fakes ${doctest}
+  FILES laws/*.cc)
 capstan_test_program(clients_tests LINK ${all} capstan_test_fakes ${doctest} FILES clients/*.cc)
 capstan_test_program(model_tests LINK ${core} capstan_model ${doctest} FILES model/*_test.cc)
 capstan_test_program(tidy_tests LINK ${core} ${doctest} FILES tidy/*.cc)
@@ -74,7 +76,7 @@ capstan_test_program(tidy_tests LINK ${core} ${doctest} FILES tidy/*.cc)
 capstan_test_program(sim LINK ${all} capstan_simulator FILES sim/main.cc)
 capstan_test_program(mode_switch_model LINK ${core} capstan_model FILES model/main.cc)
 capstan_test_program(ap_schedules LINK ${engine} capstan_ap capstan_ap_harness FILES ap/replica/main.cc)
-foreach(name sim sim_tests ap_schedules ap_tests cp_tests)
+foreach(name sim sim_tests laws_tests ap_schedules ap_tests cp_tests)
   target_link_libraries(${name} PRIVATE ${CAPSTAN_ALLOCATOR})
 endforeach()
 
