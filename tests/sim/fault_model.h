@@ -38,6 +38,8 @@ class FaultModel {
   // Assumption 4.
   bool has_staying_peer(int node) const;
 
+  // The member is a founder, or has been ready.
+  bool has_joined(int node) const { return joined_.contains(nodes_.at(node).id()); }
   bool is_damaged(int node) const { return damaged_.contains(nodes_.at(node).id()); }
   bool is_rolled_back(int node) const;
   bool any_damaged() const;

@@ -402,8 +402,12 @@ void Faults::damage_base(int node) {
   all_rebuilt_at_once_ =
       all_rebuilt_at_once_ || std::ranges::all_of(nodes_, [this](const auto& each) {
         const int other = each->number();
-        return !members_.is_member(other) || (log_.held_since(other, Effect::kCorrupt, 0) &&
-                                              log_.is_open(other, Effect::kFilling));
+        // A joining member has no copy yet, and the others may no longer read a leaving one.
+        if (!members_.is_member(other) || !model_.has_joined(other) ||
+            members_.may_leave(each->id())) {
+          return true;
+        }
+        return log_.held_since(other, Effect::kCorrupt, 0) && log_.is_open(other, Effect::kFilling);
       });
   if (lost > 0) log_.note(node, Effect::kNewDisk);
   // What a removed member has left to this one alone nobody brings back.
