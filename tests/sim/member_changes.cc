@@ -262,6 +262,12 @@ void MemberChanges::promote() {
 std::vector<int> MemberChanges::settle() {
   const std::vector<int> members = ap_ ? settled_group() : settled_raft();
   if (members.empty() || !lists_addresses(members)) return {};
+  // A late message can be the only record of an acknowledged addition.
+  const auto may_be_added = [&](const auto& node) {
+    return node->running() && !out_.contains(node->number()) && !may_leave(node->id()) &&
+           std::ranges::count(members, node->number()) == 0;
+  };
+  if (ap_ && !net_.has_drained() && std::ranges::any_of(nodes_, may_be_added)) return {};
   settled_ = true;
   for (const int member : members) {
     const cp::Engine* log = nodes_.at(member).machine()->cp_engine();

@@ -88,6 +88,8 @@ bool SimNet::lost_in_hole(int from, int to, const node::PeerMessage& message) {
 }
 
 void SimNet::calm() {
+  drained_at_ = world_.now() + std::max(options_.replays > 0 ? options_.replay_max : 0,
+                                        options_.delay_max + options_.slow_max);
   for (End& end : ends_) end.hole_until = 0;
   options_.slow = options_.loss = options_.duplicates = options_.replays = 0;
   options_.late = false;

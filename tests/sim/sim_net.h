@@ -9,6 +9,7 @@
 //            that follows, as in TCP, until the connection has been silent for E and is redialled
 #pragma once
 
+#include <optional>
 #include <vector>
 
 #include "sim/network.h"
@@ -32,6 +33,8 @@ class SimNet final : public Network {
   void open_hole(int node, Micros until, bool breaks);
   // No more loss, delay, duplicates or holes; blocks are lifted by whoever set them.
   void calm();
+  // Every message that was sent before calm() has arrived or is lost.
+  bool has_drained() const { return drained_at_ && world_.now() > *drained_at_; }
   // What is under way for a second time arrives no more: it could change what all agree on by now.
   void end_replays() { replays_ended_ = true; }
 
@@ -69,6 +72,7 @@ class SimNet final : public Network {
   World& world_;
   Options options_;
   Counters& counters_;
+  std::optional<Micros> drained_at_;
   bool replays_ended_ = false;
   std::vector<End> ends_;
   std::vector<Way> ways_;
