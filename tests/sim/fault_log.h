@@ -25,6 +25,7 @@ enum class Effect : std::uint8_t {
   kOldCopy,   // the node went back to an old copy of its disk
   kCorrupt,   // the AP backend was corrupted
   kFilling,   // from a start on an empty, damaged or old disk until the node is ready
+  kPartFill,  // the node served while a member that it had not been filled from was away
   kLoading,   // from a start until the node has read the keyspace list
   kRemoval,   // from a request to remove the member until the machine gets a new identity
 };

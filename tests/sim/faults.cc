@@ -148,6 +148,7 @@ void Faults::node_started(int node) {
 void Faults::node_turned(int node) {
   const node::Machine& machine = *nodes_.at(node).machine();
   model_.turned(node);
+  if (log_.is_open(node, Effect::kFilling)) note_partial_fill(node);
   // Any member can still prove an AP replica outdated, and a power loss can undo the end of a
   // recovery until it is durable.
   const ap::Engine* gossip = machine.ap_engine();
@@ -161,6 +162,22 @@ void Faults::node_turned(int node) {
     log_.end(node, Effect::kLoading);
   } else if (started_unfilled_.contains(node)) {
     log_.begin(node, Effect::kLoading);  // it has just learned that the cluster has keyspaces
+  }
+}
+
+// A store is filled from the connected members that are filled themselves (docs/lifecycle.md).
+void Faults::note_partial_fill(int node) {
+  const SimNode& filled = nodes_.at(node);
+  const node::Machine& machine = *filled.machine();
+  const bool serves = options_.mode == Mode::kAp
+                          ? machine.lifecycle().record().founding && !filled.refills()
+                          : machine.ready();
+  const auto is_no_source = [&](int other) {
+    return members_.is_member(other) &&
+           (!net_.linked(node, other) || log_.is_open(other, Effect::kFilling));
+  };
+  if (serves && std::ranges::any_of(nodes_.all_but({node}), is_no_source)) {
+    log_.note(node, Effect::kPartFill);
   }
 }
 

@@ -139,6 +139,7 @@ class Faults {
   void strike_move();
   void strike_elections();
   void crash_voter(int node);
+  void note_partial_fill(int node);
   void crash_after_salvage(int node, bool has_salvage);
   void cut_off_winner(int node);
   void strike_alarm();

@@ -299,8 +299,10 @@ void KeyspaceUsers::take_back(SimNode& node, const std::string& key) {
       };
       // Neither was there while a rebuilt replica had yet to restore the write.
       if (missed_after(Effect::kCorrupt)) return;
-      // An empty AP replica has reported that it deleted nothing, so the key must still exist.
-      if (reply.mode == Mode::kAp && met_no_cluster && missed_after(Effect::kNewDisk)) {
+      // A new disk lacks the key until the node has met a member that holds it. The node has
+      // reported that it deleted nothing, so the key must still exist.
+      if (reply.mode == Mode::kAp && missed_after(Effect::kNewDisk) &&
+          (met_no_cluster || missed_after(Effect::kPartFill))) {
         acknowledged_[key] = written;
       } else {
         deleted_.insert(key);
