@@ -141,8 +141,11 @@ void Faults::node_started(int node) {
   log_.note(node, Effect::kDown);
   log_.end(node, Effect::kStopping);
   log_.begin(node, Effect::kLoading);
-  started_unfilled_.erase(node);
-  if (log_.is_open(node, Effect::kFilling)) started_unfilled_.insert(node);
+  may_learn_late_.erase(node);
+  // A power loss can take the unsynced record that the cluster has a Raft log.
+  const bool forgot_log =
+      has_had_log_.contains(node) && nodes_.at(node).machine()->knows_keyspaces();
+  if (log_.is_open(node, Effect::kFilling) || forgot_log) may_learn_late_.insert(node);
 }
 
 void Faults::node_turned(int node) {
@@ -158,9 +161,10 @@ void Faults::node_turned(int node) {
     log_.end(node, Effect::kFilling);
   }
   if (options_.salvage_crash && gossip != nullptr) crash_after_salvage(node, gossip->keeps_back());
+  if (machine.log() != nullptr) has_had_log_.insert(node);
   if (machine.knows_keyspaces()) {
     log_.end(node, Effect::kLoading);
-  } else if (started_unfilled_.contains(node)) {
+  } else if (may_learn_late_.contains(node)) {
     log_.begin(node, Effect::kLoading);  // it has just learned that the cluster has keyspaces
   }
 }

@@ -160,7 +160,9 @@ class Faults {
   int cuts_made_ = 0;
   std::vector<Copy> copies_;
   std::optional<RestoreSource> restore_source_;
-  std::set<int> started_unfilled_, salvaging_;
+  std::set<int> salvaging_;
+  std::set<int> has_had_log_;     // an earlier process has opened the Raft log
+  std::set<int> may_learn_late_;  // the process may have started without knowing of that log
   std::uint64_t struck_ = 0;
   bool all_rebuilt_at_once_ = false;
   bool disks_were_lost_ = false, books_were_lost_ = false, disks_were_replaced_ = false;
