@@ -402,9 +402,8 @@ class ApRun {
 
 }  // namespace
 
-Verdict run_ap(std::uint64_t seed, Counters& counters, bool print_notes,
-               const Overrides& overrides) {
-  return run_schedule<ApRun>(Mode::kAp, seed, counters, print_notes, overrides);
+Verdict run_ap(std::uint64_t seed, const Options& options, Counters& counters, bool print_notes) {
+  return run_schedule<ApRun>(seed, options, counters, print_notes);
 }
 
 }  // namespace capstan::sim

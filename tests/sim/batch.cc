@@ -56,11 +56,7 @@ struct Share {
 Verdict run_one(const BatchOptions& options, std::uint64_t seed, Counters& counters) {
   std::snprintf(replay_line, sizeof replay_line, "RED  %s\n  oracle   assertion (see stderr)\n",
                 replay_of(options, seed).c_str());
-  if (options.overrides.contains("levels") && options.overrides.at("levels")) {
-    return run_levels(options.mode, seed, counters, options.trace, options.overrides);
-  }
-  return options.mode == Mode::kCp ? run_cp(seed, counters, options.trace, options.overrides)
-                                   : run_ap(seed, counters, options.trace, options.overrides);
+  return run_seed(options.mode, seed, counters, options.trace, options.overrides);
 }
 
 // Every `jobs`-th seed from `first` on. With a planted bug the first red seed is the answer.
@@ -195,6 +191,10 @@ std::vector<std::string> not_seen(Mode mode, const Counters& counters) {
                                     "wall clock moved",
                                     "checkpoint",
                                     "through the codec",
+                                    "cluster version activated",
+                                    "cold rows loaded",
+                                    "scripts applied",
+                                    "levels: default keyspace switched",
                                     "key events"};
   const std::vector<std::string> cp = {"bit flipped in the log",
                                        "rotten log found at start",
@@ -230,7 +230,7 @@ std::vector<std::string> not_seen(Mode mode, const Counters& counters) {
                                        "watches without a leader",
                                        "watch bookmarks"};
   const std::vector<std::string> ap = {"digests compared", "writes lost, body kept",
-                                       "writes superseded"};
+                                       "writes superseded", "crashed after a salvage"};
   const std::vector<std::string>& own = mode == Mode::kCp ? cp : ap;
   kinds.insert(kinds.end(), own.begin(), own.end());
   std::erase_if(kinds, [&](const std::string& kind) { return counters.of(kind) > 0; });
@@ -238,6 +238,13 @@ std::vector<std::string> not_seen(Mode mode, const Counters& counters) {
 }
 
 }  // namespace
+
+Verdict run_seed(Mode mode, std::uint64_t seed, Counters& counters, bool print_notes,
+                 const Overrides& overrides) {
+  const Options options = draw_options(mode, seed, overrides);
+  const auto run = options.levels ? run_levels : mode == Mode::kCp ? run_cp : run_ap;
+  return run(seed, options, counters, print_notes);
+}
 
 int run_batch(const BatchOptions& options) {
   set_trace_level(options.trace ? Level::kDebug : Level::kOff);

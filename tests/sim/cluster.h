@@ -68,10 +68,8 @@ struct Verdict {
 
 // One schedule, from its seed to its verdict. `Run` is CpRun or ApRun: what is checked, and when.
 template <class Run>
-Verdict run_schedule(Mode mode, std::uint64_t seed, Counters& counters, bool print_notes,
-                     const Overrides& overrides) {
-  Rng rng = Streams(seed).options;
-  const Options options = draw_options(mode, rng, overrides);
+Verdict run_schedule(std::uint64_t seed, const Options& options, Counters& counters,
+                     bool print_notes) {
   Run run(seed, options, counters);
   World& world = run.cluster().world;
   world.print_notes(print_notes);
@@ -89,11 +87,12 @@ Verdict run_schedule(Mode mode, std::uint64_t seed, Counters& counters, bool pri
           .simulated = world.now()};
 }
 
-Verdict run_cp(std::uint64_t seed, Counters& counters, bool print_notes,
-               const Overrides& overrides = {});
-Verdict run_ap(std::uint64_t seed, Counters& counters, bool print_notes,
-               const Overrides& overrides = {});
-Verdict run_levels(Mode mode, std::uint64_t seed, Counters& counters, bool print_notes,
-                   const Overrides& overrides);
+Verdict run_cp(std::uint64_t seed, const Options& options, Counters& counters, bool print_notes);
+Verdict run_ap(std::uint64_t seed, const Options& options, Counters& counters, bool print_notes);
+Verdict run_levels(std::uint64_t seed, const Options& options, Counters& counters,
+                   bool print_notes);
+// Draws the options, and runs the schedule that they select.
+Verdict run_seed(Mode mode, std::uint64_t seed, Counters& counters, bool print_notes = false,
+                 const Overrides& overrides = {});
 
 }  // namespace capstan::sim

@@ -485,9 +485,8 @@ class CpRun {
 
 }  // namespace
 
-Verdict run_cp(std::uint64_t seed, Counters& counters, bool print_notes,
-               const Overrides& overrides) {
-  return run_schedule<CpRun>(Mode::kCp, seed, counters, print_notes, overrides);
+Verdict run_cp(std::uint64_t seed, const Options& options, Counters& counters, bool print_notes) {
+  return run_schedule<CpRun>(seed, options, counters, print_notes);
 }
 
 }  // namespace capstan::sim

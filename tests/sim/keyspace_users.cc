@@ -23,6 +23,9 @@ constexpr Micros kEndsWithin = 5 * kSecond;     // of its moment
 bool good(const Reply& reply) {
   return reply.outcome == Outcome::kOk || reply.outcome == Outcome::kOkLocal;
 }
+bool has_version_1(const Cluster& cluster) {
+  return cluster.options.upgrade && cluster.options.old_version == ClusterVersion::k1;
+}
 std::string sum_of(std::size_t which) { return std::string(kPrefixes[which]) + "sum"; }
 
 // A node that replays its log can run a write under a later rule than it had at the request.
@@ -46,7 +49,7 @@ void KeyspaceUsers::later() {
     if (node.running()) {
       const std::uint64_t what = rng_.below(20);
       // At cluster version 1, an AP cluster counts TTL rows as unfinished cleanup.
-      const bool writes_ttls = cluster_.options.mode == Mode::kCp || !cluster_.options.upgrade;
+      const bool writes_ttls = cluster_.options.mode == Mode::kCp || !has_version_1(cluster_);
       if (what == 0) {
         change(node);
       } else if (what < 5 && !drops_) {
@@ -506,7 +509,7 @@ std::string KeyspaceUsers::check_lives(const std::vector<int>& members) {
     const auto is_its_row = [&](const std::string& row) { return key_of_row(row) == key; };
     if (std::ranges::any_of(parked_, is_its_row) || may_be_lost(origins_.at(key))) continue;
     // A merged orphan gets its TTL only at cluster version 2.
-    if (cluster_.options.upgrade && merged_.contains(key)) continue;
+    if (has_version_1(cluster_) && merged_.contains(key)) continue;
     if (merged_.contains(key)) cluster_.counters.add("TTLs of merged orphans");
     const int node = members[rng_.below(members.size())];
     const Micros from = cluster_.world.now();

@@ -211,7 +211,9 @@ class LevelRun {
   void finish_upgrade() {
     for (const int number : members_) {
       SimNode& node = cluster_.node(number);
-      if (!node.running() || machine(number).versions().supported >= ClusterVersion::k3) continue;
+      if (!node.running() || machine(number).versions().supported == ClusterVersion::kNewest) {
+        continue;
+      }
       node.crash(false);
       node.start();
     }
@@ -261,9 +263,9 @@ class LevelRun {
 
 }  // namespace
 
-Verdict run_levels(Mode mode, std::uint64_t seed, Counters& counters, bool print_notes,
-                   const Overrides& overrides) {
-  return run_schedule<LevelRun>(mode, seed, counters, print_notes, overrides);
+Verdict run_levels(std::uint64_t seed, const Options& options, Counters& counters,
+                   bool print_notes) {
+  return run_schedule<LevelRun>(seed, options, counters, print_notes);
 }
 
 }  // namespace capstan::sim

@@ -317,7 +317,7 @@ std::vector<int> MemberChanges::settled_group() {
       return known != nullptr && known->standing == ap::Standing::kRemoved &&
              !compatible(machine.versions(), node->machine()->versions());
     };
-    const bool old_binary = node->machine()->versions().supported < ClusterVersion::k2;
+    const bool old_binary = node->machine()->versions().supported < ClusterVersion::kNewest;
     if (old_binary && log_.is_open(node->number(), Effect::kRemoval) &&
         std::ranges::any_of(nodes_, locks_it_out)) {
       continue;

@@ -1,190 +1,230 @@
 #include "tests/sim/options.h"
 
+#include <algorithm>
 #include <initializer_list>
+
+#include "core/util/hash.h"
 
 namespace capstan::sim {
 
 namespace {
 
-const std::map<std::string, bool Options::*> kOptionFlags = {
-    {"alarms", &Options::alarms},
-    {"auth", &Options::auth},
-    {"backup", &Options::backup},
-    {"backups", &Options::backups},
-    {"bridge", &Options::bridge},
-    {"bursts", &Options::bursts},
-    {"clock", &Options::clock},
-    {"codec", &Options::codec},
-    {"crash", &Options::crash},
-    {"crash_all", &Options::crash_all},
-    {"cut", &Options::cut},
-    {"damage", &Options::damage},
-    {"duplicate", &Options::duplicate},
-    {"dying", &Options::dying},
-    {"fence_crash", &Options::fence_crash},
-    {"flap", &Options::flap},
-    {"hole", &Options::hole},
-    {"isolate", &Options::isolate},
-    {"keyspaces", &Options::keyspaces},
-    {"late", &Options::late},
-    {"levels", &Options::levels},
-    {"members", &Options::members},
-    {"moves", &Options::moves},
-    {"no_space", &Options::no_space},
-    {"one_way", &Options::one_way},
-    {"ordered", &Options::ordered},
-    {"orphaned_ttls", &Options::orphaned_ttls},
-    {"pause", &Options::pause},
-    {"replace", &Options::replace},
-    {"restart", &Options::restart},
-    {"restored", &Options::restored},
-    {"rot", &Options::rot},
-    {"scripts", &Options::scripts},
-    {"salvage_crash", &Options::salvage_crash},
-    {"cold_rows", &Options::cold_rows},
-    {"held_retries", &Options::held_retries},
-    {"slow_process", &Options::slow_process},
-    {"stall", &Options::stall},
-    {"sync_error", &Options::sync_error},
-    {"sync_no_space", &Options::sync_no_space},
-    {"upgrade", &Options::upgrade},
-    {"vote_crash", &Options::vote_crash},
-    {"win_cut", &Options::win_cut},
-    {"wipe", &Options::wipe},
-    {"witness", &Options::witness},
+struct Flag {
+  const char* name;
+  bool Options::* member;
+  double cp_chance, ap_chance;  // of being on
 };
 
-template <class T>
-T one_of(Rng& rng, std::initializer_list<T> values) {
-  return values.begin()[rng.below(values.size())];
+constexpr Flag kOptionFlags[] = {
+    {"alarms", &Options::alarms, 0.2, 0},
+    {"auth", &Options::auth, 0.25, 0},
+    {"backup", &Options::backup, 0.25, 0.25},
+    {"backups", &Options::backups, 0.3, 0},
+    {"bridge", &Options::bridge, 0.45, 0.45},
+    {"bursts", &Options::bursts, 0.45, 0.45},
+    {"clock", &Options::clock, 0.45, 0.45},
+    {"codec", &Options::codec, 0.3, 0.3},
+    {"cold_rows", &Options::cold_rows, 0.15, 0.15},
+    {"crash", &Options::crash, 0.45, 0.45},
+    {"crash_all", &Options::crash_all, 0.22, 0.22},
+    {"cut", &Options::cut, 0.45, 0.45},
+    {"damage", &Options::damage, 0, 0.3},
+    {"duplicate", &Options::duplicate, 0.15, 0.15},
+    {"dying", &Options::dying, 0.45, 0.45},
+    {"fence_crash", &Options::fence_crash, 0.6, 0.6},
+    {"flap", &Options::flap, 0.45, 0.45},
+    {"held_retries", &Options::held_retries, 0.15, 0.15},
+    {"hole", &Options::hole, 0.25, 0},
+    {"isolate", &Options::isolate, 0.45, 0.45},
+    {"keyspaces", &Options::keyspaces, 0.3, 0.15},
+    {"late", &Options::late, 0.5, 0.5},
+    {"levels", &Options::levels, 0.15, 0.15},
+    {"members", &Options::members, 0.25, 0.25},
+    {"moves", &Options::moves, 0.3, 0},
+    {"no_space", &Options::no_space, 0.45, 0.45},
+    {"one_way", &Options::one_way, 0.45, 0.45},
+    {"ordered", &Options::ordered, 0.4, 0.4},
+    {"orphaned_ttls", &Options::orphaned_ttls, 0.15, 0},
+    {"pause", &Options::pause, 0.45, 0.45},
+    {"replace", &Options::replace, 0.15, 0.15},
+    {"restart", &Options::restart, 0.45, 0.45},
+    {"restored", &Options::restored, 0.15, 0.15},
+    {"rot", &Options::rot, 0.25, 0.1},
+    {"salvage_crash", &Options::salvage_crash, 0, 0.15},
+    {"scripts", &Options::scripts, 0.15, 0.1},
+    {"slow_process", &Options::slow_process, 0.45, 0.45},
+    {"stall", &Options::stall, 0.45, 0.45},
+    {"sync_error", &Options::sync_error, 0.45, 0.45},
+    {"sync_no_space", &Options::sync_no_space, 0.25, 0.25},
+    {"upgrade", &Options::upgrade, 0.2, 0.2},
+    {"vote_crash", &Options::vote_crash, 0.2, 0},
+    {"win_cut", &Options::win_cut, 0.2, 0},
+    {"wipe", &Options::wipe, 0.25, 0.25},
+    {"witness", &Options::witness, 0.2, 0},
+};
+
+// Draws each value from the stream of its own name.
+class OptionDraws {
+ public:
+  explicit OptionDraws(std::uint64_t seed) : seed_(seed) {}
+
+  template <class T>
+  T one_of(std::string_view name, std::initializer_list<T> values) const {
+    return values.begin()[named_stream(seed_, name).below(values.size())];
+  }
+  std::int64_t between(std::string_view name, std::int64_t low, std::int64_t high) const {
+    return named_stream(seed_, name).between(low, high);
+  }
+  bool chance(std::string_view name, double share) const {
+    return named_stream(seed_, name).chance(share);
+  }
+
+ private:
+  std::uint64_t seed_;
+};
+
+void draw_flags(Options& o, const OptionDraws& draw, const Overrides& overrides) {
+  const bool cp = o.mode == Mode::kCp;
+  for (const Flag& flag : kOptionFlags) {
+    const auto given = overrides.find(flag.name);
+    o.*flag.member = given != overrides.end()
+                         ? given->second
+                         : draw.chance(flag.name, cp ? flag.cp_chance : flag.ap_chance);
+  }
+  // These workloads need keyspaces, or meet their hardest cases there.
+  if (!overrides.contains("keyspaces")) {
+    if (o.levels) o.keyspaces |= draw.chance("keyspaces with levels", cp ? 0.7 : 0.3);
+    if (o.members && !cp) o.keyspaces |= draw.chance("keyspaces with members", 0.3);
+  }
+  if (o.scripts && !cp) o.keyspaces = true;  // the permission to write is a keyspace setting
 }
 
-void draw_network(Options& o, Rng& rng) {
-  o.delay_min = one_of<Micros>(rng, {20, 100, 500});
-  o.delay_max = o.delay_min + one_of<Micros>(rng, {50, 1'000, 5'000, 20'000});
-  o.slow = one_of(rng, {0.0, 0.0, 0.01, 0.1});
-  o.slow_max = one_of<Micros>(rng, {50, 300, 1'000}) * kMillisecond;
+void draw_clients(Options& o, const OptionDraws& draw) {
+  const bool cp = o.mode == Mode::kCp;
+  o.clients = static_cast<int>(draw.between("clients", 2, 6));
+  o.keys = draw.one_of("keys", {1, 3, 6, 20});
+  o.think_max = draw.one_of<Micros>("think_max", {5, 30, 120}) * kMillisecond;
+  o.client_timeout = draw.one_of<Micros>("client_timeout", {300, 2'000}) * kMillisecond;
+  o.reads = cp ? draw.one_of("reads", {0.2, 0.4, 0.6}) : 0.1;
+  o.deletes = draw.one_of("deletes", {0.0, 0.1, 0.3});
+  if (!cp) o.additions = draw.one_of("additions", {0.0, 0.05, 0.2});
+  if (o.damage) o.additions = 0.3;  // what is brought back twice, or not, shows in their sum
+  o.txns = draw.one_of("txns", {0.0, 0.1, 0.3});
+  o.ranges = cp ? draw.one_of("ranges", {0.0, 0.1, 0.2}) : 0.0;
+  o.retries = draw.one_of("retries", {0.0, 0.5, 1.0});
+  o.request_ids = cp ? draw.one_of("request_ids", {0.0, 0.5, 1.0}) : 0.0;
+  o.watchers = static_cast<int>(draw.between("watchers", 0, cp ? 4 : 2));
+  WatchBounds& watches = o.watches;
+  watches.message_bytes =
+      draw.one_of<std::size_t>("watch_message_bytes", {1, 300, watches.message_bytes});
+  watches.scan_changes =
+      draw.one_of<std::size_t>("watch_scan_changes", {1, 10, watches.scan_changes});
+  watches.hits = draw.one_of<std::size_t>("watch_hits", {1, 3, watches.hits});
+  if (!cp) {
+    watches.recent_bytes =
+        draw.one_of<std::size_t>("watch_recent_bytes", {1, 3'000, watches.recent_bytes});
+  }
+  o.watch_pause_max = draw.one_of<Micros>("watch_pause_max", {1, 50, 1'000}) * kMillisecond;
+}
+
+void draw_network(Options& o, const OptionDraws& draw) {
+  o.delay_min = draw.one_of<Micros>("delay_min", {20, 100, 500});
+  o.delay_max = o.delay_min + draw.one_of<Micros>("delay_max", {50, 1'000, 5'000, 20'000});
+  o.slow = draw.one_of("slow", {0.0, 0.0, 0.01, 0.1});
+  o.slow_max = draw.one_of<Micros>("slow_max", {50, 300, 1'000}) * kMillisecond;
   // Over TCP nothing is lost or doubled inside a connection; the machines must bear it all the
   // same.
-  o.ordered = rng.chance(0.4);
-  if (!o.ordered) {
-    o.loss = one_of(rng, {0.0, 0.01, 0.05, 0.2});
-    o.duplicates = one_of(rng, {0.0, 0.02, 0.2});
-    o.replays = one_of(rng, {0.0, 0.01, 0.1});
-  }
-  o.codec = rng.chance(0.3);
-  o.late = rng.chance(0.5);
+  if (o.ordered) return;
+  o.loss = draw.one_of("loss", {0.0, 0.01, 0.05, 0.2});
+  o.duplicates = draw.one_of("duplicates", {0.0, 0.02, 0.2});
+  o.replays = draw.one_of("replays", {0.0, 0.01, 0.1});
 }
 
-void draw_faults(Options& o, Rng& rng) {
-  o.fault_gap = one_of<Micros>(rng, {150, 400, 900, 2'000}) * kMillisecond;
-  for (bool* fault : {&o.crash, &o.crash_all, &o.cut, &o.one_way, &o.isolate, &o.bridge, &o.flap,
-                      &o.pause, &o.slow_process, &o.clock, &o.stall, &o.dying, &o.restart,
-                      &o.sync_error, &o.no_space, &o.bursts}) {
-    *fault = rng.chance(0.45);
+void draw_process_and_disk(Options& o, const OptionDraws& draw) {
+  o.turn_max = draw.one_of<std::size_t>("turn_max", {0, 0, 1, 8});
+  o.tick_drift = draw.one_of("tick_drift", {0.0, 0.0, 0.1});
+  o.sync_min = draw.one_of<Micros>("sync_min", {20, 100});
+  o.sync_max = o.sync_min + draw.one_of<Micros>("sync_max", {50, 1'000, 10'000, 50'000});
+  o.segment_bytes = draw.one_of<std::size_t>("segment_bytes", {16, 32, 128}) * 1024;
+  // The server uses 4096. Releases 0.1.0 and 0.2.0 wrote their logs with 512.
+  o.sector_bytes = draw.one_of<std::size_t>("sector_bytes", {512, 512, 4096});
+  o.checkpoint_max = draw.one_of<Micros>("checkpoint_max", {2, 50, 500}) * kMillisecond;
+  o.checkpoint_bytes = draw.one_of<std::size_t>("checkpoint_bytes", {512, 4'096, 1 << 20});
+  o.checkpoint_interval =
+      draw.one_of<Micros>("checkpoint_interval", {200, 1'000, 30'000}) * kMillisecond;
+  // So small that a full join's list is read in pieces, which else takes a large store.
+  o.sync_list_keys = draw.one_of<std::size_t>("sync_list_keys", {1, 3, kSyncListKeys});
+  o.sync_slice_bytes = draw.one_of<std::size_t>("sync_slice_bytes", {1, 100, kSyncSliceBytes});
+}
+
+void draw_cp_settings(Options& o, const OptionDraws& draw) {
+  o.compactions = draw.one_of("compactions", {0.0, 0.02, 0.1});
+  o.sweep_changes = draw.one_of<std::size_t>("sweep_changes", {5, 50, kSweepChanges});
+  const std::int64_t rule = draw.between("auto_compaction", 0, 3);
+  if (rule == 0) {
+    o.auto_compaction.keep_for = draw.one_of<Micros>("auto_keep_for", {500, 3'000}) * kMillisecond;
+  } else if (rule == 1) {
+    o.auto_compaction.keep_revisions = draw.one_of<std::uint64_t>("auto_keep_revisions", {1, 20});
+    o.auto_compaction.revision_interval = 500 * kMillisecond;
   }
-  o.crash_all = o.crash_all && rng.chance(0.5);
-  o.wipe = rng.chance(0.25);
-  o.backup = rng.chance(0.25);
-  o.rot = rng.chance(o.mode == Mode::kCp ? 0.25 : 0.1);
-  o.tick_drift = one_of(rng, {0.0, 0.0, 0.1});
-  o.damage = o.mode == Mode::kAp && rng.chance(0.3);
+  o.compare_interval = draw.one_of<Micros>("compare_interval", {100, 1'000, 10'000}) * kMillisecond;
+  o.lease_holders = draw.one_of("lease_holders", {0, 0, 1, 3});
+  if (draw.chance("sliced ranges", 0.5)) {
+    o.range_slice_keys = draw.one_of<std::size_t>("range_slice_keys", {1, 2, 3, 4});
+  }
+  o.quotas = draw.one_of("quotas", {0, 0, 0, 0, 0, 0, 0, 1, 1, o.nodes});
+  o.past_segments = draw.one_of<std::size_t>("past_segments", {0, 1, kWalPastSegments});
+  o.log_window_bytes =
+      draw.one_of<std::size_t>("log_window_bytes", {5'000, 20'000, kLogWindowBytes});
+  o.log_read_bytes =
+      draw.one_of<std::size_t>("log_read_bytes", {20'000, 100'000, o.log_read_bytes});
+  // Each read waits for a checkpoint: so slow, and by so little, nobody catches up in time; nor
+  // does anybody where what is written meanwhile has to be read once more.
+  if (o.checkpoint_max > 100 * kMillisecond) {
+    o.log_read_bytes = std::max<std::size_t>(o.log_read_bytes, 100'000);
+    o.log_window_bytes = std::max<std::size_t>(o.log_window_bytes, 50'000);
+  }
+  if (o.keyspaces) o.sweep_changes = std::max<std::size_t>(o.sweep_changes, 50);
 }
 
 }  // namespace
 
-bool is_flag(const std::string& name) { return kOptionFlags.contains(name); }
+Rng named_stream(std::uint64_t seed, std::string_view name) { return Rng(xxh3(name, seed)); }
 
-Options draw_options(Mode mode, Rng& rng, const Overrides& overrides) {
+bool is_flag(const std::string& name) {
+  return std::ranges::any_of(kOptionFlags, [&](const Flag& flag) { return flag.name == name; });
+}
+
+Overrides flags_of(const Options& options) {
+  Overrides flags;
+  for (const Flag& flag : kOptionFlags) flags[flag.name] = options.*flag.member;
+  return flags;
+}
+
+Options draw_options(Mode mode, std::uint64_t seed, const Overrides& overrides) {
+  const OptionDraws draw(seed);
+  const bool cp = mode == Mode::kCp;
   Options o;
   o.mode = mode;
-  const bool cp = mode == Mode::kCp;
-  o.nodes = one_of(rng, {3, 3, 3, 3, 4, 5});
-  o.clients = static_cast<int>(rng.between(2, 6));
-  o.keys = one_of(rng, {1, 3, 6, 20});
-  o.chaos = cp ? rng.between(3, 10) * kSecond : rng.between(8, 30) * 100 * kMillisecond;
-  o.think_max = one_of<Micros>(rng, {5, 30, 120}) * kMillisecond;
-  o.client_timeout = one_of<Micros>(rng, {300, 2'000}) * kMillisecond;
-  o.reads = cp ? one_of(rng, {0.2, 0.4, 0.6}) : 0.1;
-  o.deletes = one_of(rng, {0.0, 0.1, 0.3});
-  if (!cp) o.additions = one_of(rng, {0.0, 0.05, 0.2});
-  o.txns = one_of(rng, {0.0, 0.1, 0.3});
-  o.ranges = cp ? one_of(rng, {0.0, 0.1, 0.2}) : 0.0;
-  o.retries = one_of(rng, {0.0, 0.5, 1.0});
-  o.request_ids = cp ? one_of(rng, {0.0, 0.5, 1.0}) : 0.0;
-  draw_network(o, rng);
-  o.turn_max = one_of<std::size_t>(rng, {0, 0, 1, 8});
-  o.sync_min = one_of<Micros>(rng, {20, 100});
-  o.sync_max = o.sync_min + one_of<Micros>(rng, {50, 1'000, 10'000, 50'000});
-  o.segment_bytes = one_of<std::size_t>(rng, {16, 32, 128}) * 1024;
-  // The server uses 4096. Releases 0.1.0 and 0.2.0 wrote their logs with 512.
-  o.sector_bytes = o.segment_bytes == 32 * 1024 ? 4096 : 512;
-  o.checkpoint_max = one_of<Micros>(rng, {2, 50, 500}) * kMillisecond;
-  o.checkpoint_bytes = one_of<std::size_t>(rng, {512, 4'096, 1 << 20});
-  o.checkpoint_interval = one_of<Micros>(rng, {200, 1'000, 30'000}) * kMillisecond;
-  draw_faults(o, rng);
-  if (o.damage) o.additions = 0.3;  // what is brought back twice, or not, shows in their sum
-  if (!cp && o.fault_gap > 900 * kMillisecond) o.fault_gap = 100 * kMillisecond;
-  // So small that a full join's list is read in pieces, which else takes a large store.
-  o.sync_list_keys = one_of<std::size_t>(rng, {1, 3, kSyncListKeys});
-  o.sync_slice_bytes = one_of<std::size_t>(rng, {1, 100, kSyncSliceBytes});
-  o.watchers = static_cast<int>(rng.between(0, cp ? 4 : 2));
-  o.watches.message_bytes = one_of<std::size_t>(rng, {1, 300, o.watches.message_bytes});
-  o.watches.scan_changes = one_of<std::size_t>(rng, {1, 10, o.watches.scan_changes});
-  o.watches.hits = one_of<std::size_t>(rng, {1, 3, o.watches.hits});
-  o.watch_pause_max = one_of<Micros>(rng, {1, 50, 1'000}) * kMillisecond;
-  if (!cp) o.watches.recent_bytes = one_of<std::size_t>(rng, {1, 3'000, o.watches.recent_bytes});
-  if (cp) {
-    o.compactions = one_of(rng, {0.0, 0.02, 0.1});
-    o.sweep_changes = one_of<std::size_t>(rng, {5, 50, kSweepChanges});
-    switch (rng.below(4)) {
-      case 0:
-        o.auto_compaction.keep_for = one_of<Micros>(rng, {500, 3'000}) * kMillisecond;
-        break;
-      case 1:
-        o.auto_compaction.keep_revisions = one_of<std::uint64_t>(rng, {1, 20});
-        o.auto_compaction.revision_interval = 500 * kMillisecond;
-    }
-    o.compare_interval = one_of<Micros>(rng, {100, 1'000, 10'000}) * kMillisecond;
-    o.lease_holders = one_of(rng, {0, 0, 1, 3});
-    o.moves = rng.chance(0.3);
-    o.alarms = rng.chance(0.2);
-    o.backups = rng.chance(0.3);
-    o.auth = rng.chance(0.25);
-    if (rng.chance(0.5)) o.range_slice_keys = 1 + rng.below(4);
-    o.hole = rng.chance(0.25);
-    o.witness = rng.chance(0.2);
-    o.vote_crash = rng.chance(0.2);
-    o.win_cut = rng.chance(0.2);
-    o.quotas = one_of(rng, {0, 0, 0, 0, 0, 0, 0, 1, 1, o.nodes});
-    o.past_segments = one_of<std::size_t>(rng, {0, 1, kWalPastSegments});
-    o.log_window_bytes = one_of<std::size_t>(rng, {5'000, 20'000, kLogWindowBytes});
-    o.log_read_bytes = one_of<std::size_t>(rng, {20'000, 100'000, o.log_read_bytes});
-    // Each read waits for a checkpoint: so slow, and by so little, nobody catches up in time; nor
-    // does anybody where what is written meanwhile has to be read once more.
-    if (o.checkpoint_max > 100 * kMillisecond) {
-      o.log_read_bytes = std::max<std::size_t>(o.log_read_bytes, 100'000);
-      o.log_window_bytes = std::max<std::size_t>(o.log_window_bytes, 50'000);
-    }
+  draw_flags(o, draw, overrides);
+  o.nodes = draw.one_of("nodes", {3, 3, 3, 3, 4, 5});
+  if (o.members) o.spares = cp ? 2 : draw.one_of("spares", {1, 2});
+  o.old_version = static_cast<ClusterVersion>(
+      draw.between("old_version", 1, number_of(ClusterVersion::kNewest) - 1));
+  if (o.levels || (!cp && (o.salvage_crash || o.scripts))) {
+    o.chaos = draw.between("chaos", 2, 6) * kSecond;
+  } else {
+    o.chaos = cp ? draw.between("chaos", 3, 10) * kSecond
+                 : draw.between("chaos", 8, 30) * 100 * kMillisecond;
   }
-  if (!cp) {
-    // A few members do what else only large groups do.
-    if (rng.chance(0.3)) o.watch_all_max = 2;
-    if (rng.chance(0.3)) o.push_all_max = 2;
-  }
-  o.members = rng.chance(0.25);
-  o.keyspaces = rng.chance(cp ? 0.3 : o.members ? 0.4 : 0.1);
-  o.fence_crash = rng.chance(0.6);
-  o.upgrade = rng.chance(0.15);
-  o.replace = rng.chance(0.15);
-  o.restored = rng.chance(0.15);
-  o.duplicate = rng.chance(0.15);
-  for (const auto& [name, value] : overrides) o.*kOptionFlags.at(name) = value;
-  if (o.levels && !overrides.contains("keyspaces")) o.keyspaces = rng.chance(cp ? 0.8 : 0.4);
-  if (o.scripts && !cp) o.keyspaces = true;  // the permission to write is a keyspace setting
-  if (o.levels || o.salvage_crash || o.scripts) o.chaos = rng.between(2, 6) * kSecond;
-  if (o.members) o.spares = cp ? 2 : one_of(rng, {1, 2});
-  if (o.keyspaces) o.sweep_changes = std::max<std::size_t>(o.sweep_changes, 50);
+  o.fault_gap = draw.one_of<Micros>("fault_gap", {150, 400, 900, cp ? 2'000 : 100}) * kMillisecond;
+  draw_clients(o, draw);
+  draw_network(o, draw);
+  draw_process_and_disk(o, draw);
+  if (cp) draw_cp_settings(o, draw);
+  // A few members do what else only large groups do.
+  if (!cp && draw.chance("watch_all_max", 0.3)) o.watch_all_max = 2;
+  if (!cp && draw.chance("push_all_max", 0.3)) o.push_all_max = 2;
   return o;
 }
 
@@ -244,8 +284,9 @@ std::string to_text(const Options& o) {
   number("quotas", o.quotas);
   number("fault_gap", o.fault_gap);
   number("tick_drift", o.tick_drift);
-  for (const auto& [name, flag] : kOptionFlags) {
-    if (o.*flag) text += " " + name;
+  if (o.upgrade) number("old_version", number_of(o.old_version));
+  for (const Flag& flag : kOptionFlags) {
+    if (o.*flag.member) text += " " + std::string(flag.name);
   }
   return text;
 }

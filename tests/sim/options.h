@@ -2,14 +2,18 @@
 // through a thousand different worlds (swarm testing): some lose packets, some only pause, some do
 // everything at once. A failure prints them.
 //
+// Each option has its own random stream, so a new option does not change the others.
+//
 // Source  Groce et al., "Swarm Testing", ISSTA 2012; the option list follows TigerBeetle's VOPR.
 #pragma once
 
 #include <cstdint>
 #include <map>
 #include <string>
+#include <string_view>
 
 #include "core/api/watch.h"
+#include "core/util/cluster_version.h"
 #include "core/util/limits.h"
 #include "core/util/random.h"
 #include "core/util/time.h"
@@ -80,12 +84,12 @@ struct Options {
   bool keyspaces = false;  // CP: some keys leave the log for AP mode, and others come after them
   bool moves = false;      // CP: the leader is asked to hand over
   bool members = false;    // they come and go
-  bool levels = false;     // the workload of level_run.cc replaces all others; never drawn
-  bool scripts = false;        // tests/sim/script_users.h; never drawn
-  bool salvage_crash = false;  // AP: a power loss follows the restore of salvaged rows; never drawn
-  bool cold_rows = false;      // the page cache keeps losing the rows; never drawn
-  bool held_retries = false;   // increments are retried often, behind quorum reads; never drawn
-  bool orphaned_ttls = false;  // an inner keyspace rewrites keys with orphaned TTLs; never drawn
+  bool levels = false;     // the workload of level_run.cc replaces all others
+  bool scripts = false;        // tests/sim/script_users.h
+  bool salvage_crash = false;  // AP: a power loss follows the restore of salvaged rows
+  bool cold_rows = false;      // the page cache keeps losing the rows
+  bool held_retries = false;   // increments are retried often, behind quorum reads
+  bool orphaned_ttls = false;  // an inner keyspace rewrites keys with orphaned TTLs
   int spares = 0;          // machines beyond the first members
   bool backups = false;    // CP: somebody takes them
   bool auth = false;       // CP: some keys are guarded, and who may do what changes
@@ -103,9 +107,10 @@ struct Options {
   bool replace = false;    // an operator replaces every disk in turn (disk_replacer.h)
   bool restored = false;   // the founders start from a backup, and some are restored again
   bool duplicate = false;  // copies of running members start beside them
-  bool upgrade = false;  // some members support only cluster version 1 until they restart
+  bool upgrade = false;    // some members support only `old_version` until they restart
+  ClusterVersion old_version = ClusterVersion::k1;
   bool sync_error = false, no_space = false;
-  // A WAL sync fails for lack of space and loses its pages. Never drawn.
+  // A WAL sync fails for lack of space and loses its pages.
   bool sync_no_space = false;
   bool hole = false;    // CP
   bool damage = false;  // AP: of the base, where the node notices
@@ -122,8 +127,13 @@ struct Options {
 // Replaces the drawn values of boolean options, by name.
 using Overrides = std::map<std::string, bool>;
 bool is_flag(const std::string& name);
+// The values of all boolean options.
+Overrides flags_of(const Options& options);
 
-Options draw_options(Mode mode, Rng& rng, const Overrides& overrides = {});
+// A generator that depends only on the seed and the name.
+Rng named_stream(std::uint64_t seed, std::string_view name);
+
+Options draw_options(Mode mode, std::uint64_t seed, const Overrides& overrides = {});
 std::string to_text(const Options& options);
 
 }  // namespace capstan::sim

@@ -219,8 +219,8 @@ void SimNode::start() {
 void SimNode::set_up_versions(node::MachineConfig& config, const Identity& identity) {
   if (options_.upgrade) {
     const bool old_binary = life() == 1 && number() < options_.nodes && number() % 2 == 0 &&
-                            identity.cluster_version == ClusterVersion::k1;
-    config.versions = {old_binary ? ClusterVersion::k1 : ClusterVersion::kNewest,
+                            identity.cluster_version <= options_.old_version;
+    config.versions = {old_binary ? options_.old_version : ClusterVersion::kNewest,
                        identity.cluster_version};
   }
   self().versions = config.versions;

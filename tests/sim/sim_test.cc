@@ -1,5 +1,7 @@
 // The simulator in the suite: a small fixed walk through the seeds, and the simulator's own parts.
 // The long walk is the program `sim` (docs/testing.md).
+#include <map>
+#include <set>
 #include <string>
 #include <vector>
 
@@ -165,9 +167,38 @@ TEST_CASE("the same seed gives the same trace, another seed another") {
   Counters counters;
   for (std::uint64_t seed = 1; seed <= 3; ++seed) {
     CAPTURE(seed);
-    CHECK(run_cp(seed, counters, false).hash == run_cp(seed, counters, false).hash);
-    CHECK(run_ap(seed, counters, false).hash == run_ap(seed, counters, false).hash);
-    CHECK(run_ap(seed, counters, false).hash != run_ap(seed + 1'000, counters, false).hash);
+    const auto hash = [&](Mode mode, std::uint64_t of) { return run_seed(mode, of, counters).hash; };
+    CHECK(hash(Mode::kCp, seed) == hash(Mode::kCp, seed));
+    CHECK(hash(Mode::kAp, seed) == hash(Mode::kAp, seed));
+    CHECK(hash(Mode::kAp, seed) != hash(Mode::kAp, seed + 1'000));
+  }
+}
+
+TEST_CASE("default schedules draw every flag both ways, and every older cluster version") {
+  std::map<std::string, std::set<bool>> drawn;
+  std::set<ClusterVersion> versions;
+  for (std::uint64_t seed = 1; seed <= 200; ++seed) {
+    for (const Mode mode : {Mode::kCp, Mode::kAp}) {
+      const Options options = draw_options(mode, seed);
+      for (const auto& [name, is_on] : flags_of(options)) drawn[name].insert(is_on);
+      if (options.upgrade) versions.insert(options.old_version);
+    }
+  }
+  for (const auto& [name, values] : drawn) CHECK_MESSAGE(values.size() == 2, name);
+  CHECK(std::ssize(versions) == number_of(ClusterVersion::kNewest) - 1);
+}
+
+TEST_CASE("a flag changes no other flag, except that some workloads add keyspaces") {
+  for (const Mode mode : {Mode::kCp, Mode::kAp}) {
+    for (std::uint64_t seed = 1; seed <= 20; ++seed) {
+      const Overrides drawn = flags_of(draw_options(mode, seed));
+      for (const auto& [name, is_on] : drawn) {
+        Overrides flags = flags_of(draw_options(mode, seed, {{name, !is_on}}));
+        flags[name] = is_on;
+        flags["keyspaces"] = drawn.at("keyspaces");
+        CHECK_MESSAGE(flags == drawn, name);
+      }
+    }
   }
 }
 

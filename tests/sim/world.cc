@@ -30,8 +30,7 @@ std::string to_text(const Note& note) {
 }
 
 Streams::Streams(std::uint64_t seed)
-    : options(seed * 16 + 1),
-      network(seed * 16 + 2),
+    : network(seed * 16 + 2),
       disk(seed * 16 + 3),
       clock(seed * 16 + 4),
       workload(seed * 16 + 5),

@@ -50,7 +50,7 @@ std::string to_text(const Note& note);
 
 struct Streams {
   explicit Streams(std::uint64_t seed);
-  Rng options, network, disk, clock, workload, faults, nodes, watchers, leases, backups, auth,
+  Rng network, disk, clock, workload, faults, nodes, watchers, leases, backups, auth,
       outcomes, ranges, sessions, keyspaces;
 };
 
