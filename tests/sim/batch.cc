@@ -195,6 +195,8 @@ std::vector<std::string> not_seen(Mode mode, const Counters& counters) {
                                     "cold rows loaded",
                                     "scripts applied",
                                     "levels: default keyspace switched",
+                                    "refusals probed",
+                                    "marked writes refused",
                                     "key events"};
   const std::vector<std::string> cp = {"bit flipped in the log",
                                        "rotten log found at start",

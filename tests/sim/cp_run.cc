@@ -20,6 +20,7 @@
 #include "tests/sim/oversized_writer.h"
 #include "tests/sim/quota_check.h"
 #include "tests/sim/raft_oracle.h"
+#include "tests/sim/refused_writes.h"
 #include "tests/sim/restart_check.h"
 #include "tests/sim/script_users.h"
 #include "tests/sim/truth_keeper.h"
@@ -73,6 +74,7 @@ class CpRun {
     list_queue_.start();
     scripts_.start();
     large_hashes_.start();
+    refused_writes_.start();
     replacer_.start();
     duplicates_.start();
     world().after(world().rng.faults.between(0, kSecond), [this] { cluster_.faults->start(); });
@@ -90,6 +92,7 @@ class CpRun {
     check_ended();
     keyspace_users_.verify(members_, kAlikeWithin);
     check_histories();
+    refused_writes_.verify(members_);
     list_queue_.verify(members_);
     scripts_.verify(members_);
     large_hashes_.verify(members_);
@@ -240,7 +243,9 @@ class CpRun {
     guarded_keys_.stop();
     inquirer_.stop();
     keyspace_users_.stop();
-    const auto all_answered = [this] { return cluster_.clients.open() == 0; };
+    const auto all_answered = [this] {
+      return cluster_.clients.open() == 0 && refused_writes_.idle();
+    };
     if (!cluster_.within(10 * kSecond, all_answered, 10 * kMillisecond)) {
       world().fail("answers", "a request was never answered");
     }
@@ -475,6 +480,7 @@ class CpRun {
   ListQueue list_queue_;
   ScriptUsers scripts_;
   LargeHashes large_hashes_;
+  RefusedWrites refused_writes_{cluster_};
   DiskReplacer replacer_{cluster_};
   DuplicateRunner duplicates_{cluster_};
   std::vector<int> members_;    // who must go on after the heal

@@ -46,6 +46,7 @@ constexpr Flag kOptionFlags[] = {
     {"ordered", &Options::ordered, 0.4, 0.4},
     {"orphaned_ttls", &Options::orphaned_ttls, 0.15, 0},
     {"pause", &Options::pause, 0.45, 0.45},
+    {"refusals", &Options::refusals, 0.3, 0.4},
     {"replace", &Options::replace, 0.15, 0.15},
     {"restart", &Options::restart, 0.45, 0.45},
     {"restored", &Options::restored, 0.15, 0.15},

@@ -90,6 +90,7 @@ struct Options {
   bool cold_rows = false;      // the page cache keeps losing the rows
   bool held_retries = false;   // increments are retried often, behind quorum reads
   bool orphaned_ttls = false;  // an inner keyspace rewrites keys with orphaned TTLs
+  bool refusals = false;       // refused_writes.h
   int spares = 0;          // machines beyond the first members
   bool backups = false;    // CP: somebody takes them
   bool auth = false;       // CP: some keys are guarded, and who may do what changes

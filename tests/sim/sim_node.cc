@@ -12,6 +12,7 @@
 #include "net/script/interpreter.h"
 #include "tests/sim/batched_request.h"
 #include "tests/sim/oversized_writer.h"
+#include "tests/sim/refusal_probe.h"
 #include "tests/sim/state_report.h"
 #include "tests/sim/warm_rows.h"
 #include "tests/support/copied_base.h"
@@ -491,7 +492,7 @@ void SimNode::submit(Request request, Answer answer) {
   if (world_.prints_notes()) answer = traced(world_, name(), request, std::move(answer));
   post([this, r = std::move(request), a = std::move(answer)](node::Machine& machine) mutable {
     if (number() % 2 == 1 && run_in_batch(machine, r, a)) return counters_.add("batched command");
-    machine.submit(std::move(r), std::move(a));
+    submit_with_probe(world_, counters_, machine, std::move(r), std::move(a));
   });
 }
 
