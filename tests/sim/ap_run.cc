@@ -25,6 +25,7 @@
 #include "tests/sim/list_queue.h"
 #include "tests/sim/listeners.h"
 #include "tests/sim/oversized_writer.h"
+#include "tests/sim/quorum_sequences.h"
 #include "tests/sim/refused_writes.h"
 #include "tests/sim/restart_check.h"
 #include "tests/sim/salvage_oracle.h"
@@ -99,6 +100,7 @@ class ApRun {
     large_hashes_.start();
     causal_reads_.start();
     refused_writes_.start();
+    sequences_.start();
     replacer_.start();
     duplicates_.start();
     backups_.start();
@@ -117,6 +119,7 @@ class ApRun {
     finish_watchers();
     check_accounts();
     refused_writes_.verify(members_);
+    sequences_.verify(members_);
     list_queue_.verify(members_);
     scripts_.verify(members_);
     large_hashes_.verify(members_);
@@ -186,7 +189,7 @@ class ApRun {
             return each.running() && each.idle() && each.machine()->knows_keyspaces();
           });
           return idle && cluster_.clients.open() == 0 && !sessions_.has_open_requests() &&
-                 refused_writes_.idle() &&
+                 refused_writes_.idle() && sequences_.idle() &&
                  oracle_.converged(!cluster_.faults->disks_were_lost() &&
                                    !cluster_.faults->books_were_lost());
         },
@@ -399,6 +402,7 @@ class ApRun {
   LargeHashes large_hashes_;
   CausalReads causal_reads_;
   RefusedWrites refused_writes_{cluster_};
+  QuorumSequences sequences_{cluster_};
   DiskReplacer replacer_{cluster_};
   DuplicateRunner duplicates_{cluster_};
   std::vector<int> members_;

@@ -232,7 +232,8 @@ std::vector<std::string> not_seen(Mode mode, const Counters& counters) {
                                        "watches without a leader",
                                        "watch bookmarks"};
   const std::vector<std::string> ap = {"digests compared", "writes lost, body kept",
-                                       "writes superseded", "crashed after a salvage"};
+                                       "writes superseded", "crashed after a salvage",
+                                       "quorum commands compared"};
   const std::vector<std::string>& own = mode == Mode::kCp ? cp : ap;
   kinds.insert(kinds.end(), own.begin(), own.end());
   std::erase_if(kinds, [&](const std::string& kind) { return counters.of(kind) > 0; });

@@ -91,6 +91,7 @@ struct Options {
   bool held_retries = false;   // increments are retried often, behind quorum reads
   bool orphaned_ttls = false;  // an inner keyspace rewrites keys with orphaned TTLs
   bool refusals = false;       // refused_writes.h
+  bool sequences = false;      // AP: quorum_sequences.h
   int spares = 0;          // machines beyond the first members
   bool backups = false;    // CP: somebody takes them
   bool auth = false;       // CP: some keys are guarded, and who may do what changes
