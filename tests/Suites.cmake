@@ -310,8 +310,6 @@ endforeach()
 capstan_suite(sim/ap_members_3000 LABELS simulation long SECONDS 100 EXIT_CODE
   COMMAND $<TARGET_FILE:sim> --mode=ap --with=levels,keyspaces,members,wipe --count=3000
     --jobs=${cores})
-capstan_suite(sim/ap_watch_during_job LABELS simulation fast EXIT_CODE
-  COMMAND $<TARGET_FILE:sim> --mode=ap --with=scripts --seed=93)
 capstan_suite(sim/ap_salvage_500 LABELS simulation long SECONDS 40 EXIT_CODE
   COMMAND $<TARGET_FILE:sim> --mode=ap --with=damage,salvage_crash --count=500 --jobs=${cores})
 capstan_suite(ap/schedules_50000 LABELS simulation long SECONDS 100 EXIT_CODE

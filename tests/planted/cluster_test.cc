@@ -17,6 +17,7 @@
 #include "tests/sim/keyspace_scenarios.h"
 #include "tests/sim/level_scenarios.h"
 #include "tests/sim/membership_scenarios.h"
+#include "tests/sim/recovery_scenarios.h"
 #include "tests/sim/redelivery_scenarios.h"
 
 namespace capstan::sim {
@@ -33,6 +34,12 @@ TEST_CASE("cluster mutants: a leaving leader gives up its office") {
   check_scenario_catches(node::mutants::leaving_leader_stays, [] {
     return leader_leaves_during_switch(Mode::kCp, Mode::kAp, 10 * kMillisecond);
   });
+}
+
+TEST_CASE("cluster mutants: a recovery keeps its writes, or reports their loss") {
+  check_scenario_catches(ap::mutants::peer_register_dropped, peer_loses_replacing_write);
+  check_scenario_catches(node::mutants::corruption_loss_unnoticed, all_backends_are_corrupted);
+  check_scenario_catches(node::mutants::version_store_not_retried, cluster_version_is_stored_late);
 }
 
 TEST_CASE("cluster mutants: a new disk waits for its vote in a new Raft group") {

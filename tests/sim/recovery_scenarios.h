@@ -1,0 +1,59 @@
+// Recoveries that random schedules reach too rarely. Each scenario returns its violation, or "".
+#pragma once
+
+#include <doctest/doctest.h>
+
+#include <string>
+
+#include "node/machine/version_recorder.h"
+#include "tests/sim/quiet_cluster.h"
+
+namespace capstan::sim {
+
+// The unsynced write of n2 replaces an acknowledged one on n1. n2 loses power, and n1 is corrupted.
+inline std::string peer_loses_replacing_write() {
+  QuietCluster world(Mode::kAp, 2);
+  SimNode &corrupted = world.cluster.node(0), &peer = world.cluster.node(1);
+  peer.disk()->stall(world.cluster.world.now() + QuietCluster::kPatience);
+  REQUIRE(world.insist(0, PutRequest{.key = "k", .value = "acknowledged"}));
+  world.cluster.wait(20 * kMillisecond);
+  peer.submit(PutRequest{.key = "k", .value = "unsynced"}, [](const Reply&) {});
+  world.cluster.wait(100 * kMillisecond);
+  peer.crash(true);
+  world.cluster.wait(2 * kSecond);
+  corrupted.crash(false);
+  REQUIRE(corrupted.damage_base(0));
+  corrupted.start();
+  peer.start();
+  world.cluster.wait(5 * kSecond);
+  return world.has_key(0, "k") && world.has_key(1, "k") ? "" : "an acknowledged key is gone";
+}
+
+inline std::string all_backends_are_corrupted() {
+  QuietCluster world(Mode::kAp, 2);
+  REQUIRE(world.insist(0, PutRequest{.key = "k", .value = "v"}));
+  world.cluster.wait(5 * kSecond);
+  for (const auto& node : world.cluster.nodes) node->crash(false);
+  for (const auto& node : world.cluster.nodes) {
+    REQUIRE(node->damage_base(0));
+    node->start();
+  }
+  // The lifecycle oracle knows of no fault, so it ends the run at the alarm.
+  world.cluster.wait(10 * kSecond);
+  return world.cluster.world.oracle() == "no false alarm" ? "" : "no node raises the alarm";
+}
+
+inline std::string cluster_version_is_stored_late() {
+  node::VersionRecorder recorder;
+  Identity stored;
+  for (Micros now = 0; now < 60 * kSecond; now += kTick) {
+    recorder.update(stored, ClusterVersion::kNewest, now, [&](const Identity& newer) -> Status {
+      if (now < kSecond) return fail(ErrorCode::kNoSpace, "the disk is full");
+      stored = newer;
+      return {};
+    });
+  }
+  return stored.cluster_version == ClusterVersion::kNewest ? "" : "the version is never stored";
+}
+
+}  // namespace capstan::sim

@@ -1,0 +1,21 @@
+#include "tests/sim/recovery_scenarios.h"
+
+#include <doctest/doctest.h>
+
+namespace capstan::sim {
+namespace {
+
+TEST_CASE("recovery: a rebuild restores a register that its origin has lost") {
+  CHECK(peer_loses_replacing_write() == "");
+}
+
+TEST_CASE("recovery: the corruption of every backend raises the alarm") {
+  CHECK(all_backends_are_corrupted() == "");
+}
+
+TEST_CASE("recovery: a node stores the cluster version when its disk has room again") {
+  CHECK(cluster_version_is_stored_late() == "");
+}
+
+}  // namespace
+}  // namespace capstan::sim
