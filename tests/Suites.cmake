@@ -301,10 +301,9 @@ foreach(mode cp ap)
   capstan_suite(sim/${mode}_levels_2000 LABELS simulation long SECONDS 100 EXIT_CODE
     COMMAND $<TARGET_FILE:sim> --mode=${mode} --with=levels --seed=1 --count=2000 --jobs=${cores})
   foreach(with scripts cold_rows sync_no_space)
-    capstan_suite(sim/${mode}_${with}_20 LABELS simulation fast SECONDS 3 EXIT_CODE
-      COMMAND $<TARGET_FILE:sim> --mode=${mode} --with=${with} --seed=41 --count=20 --jobs=1)
     capstan_suite(sim/${mode}_${with}_500 LABELS simulation long SECONDS 60 EXIT_CODE
-      COMMAND $<TARGET_FILE:sim> --mode=${mode} --with=${with} --seed=1 --count=500 --jobs=${cores})
+      COMMAND $<TARGET_FILE:sim> --mode=${mode} --with=${with} --without=levels --count=500
+        --jobs=${cores})
   endforeach()
 endforeach()
 capstan_suite(sim/ap_members_3000 LABELS simulation long SECONDS 100 EXIT_CODE

@@ -51,7 +51,7 @@ constexpr Flag kOptionFlags[] = {
     {"restart", &Options::restart, 0.45, 0.45},
     {"restored", &Options::restored, 0.15, 0.15},
     {"rot", &Options::rot, 0.25, 0.1},
-    {"salvage_crash", &Options::salvage_crash, 0, 0.15},
+    {"salvage_crash", &Options::salvage_crash, 0, 0.3},
     {"scripts", &Options::scripts, 0.15, 0.1},
     {"sequences", &Options::sequences, 0, 0.4},
     {"slow_process", &Options::slow_process, 0.45, 0.45},
@@ -97,6 +97,8 @@ void draw_flags(Options& o, const OptionDraws& draw, const Overrides& overrides)
   if (!overrides.contains("keyspaces")) {
     if (o.levels) o.keyspaces |= draw.chance("keyspaces with levels", cp ? 0.7 : 0.3);
     if (o.members && !cp) o.keyspaces |= draw.chance("keyspaces with members", 0.3);
+  } else if (!o.keyspaces && !cp && !overrides.contains("scripts")) {
+    o.scripts = false;
   }
   if (o.scripts && !cp) o.keyspaces = true;  // the permission to write is a keyspace setting
 }
@@ -213,7 +215,7 @@ Options draw_options(Mode mode, std::uint64_t seed, const Overrides& overrides) 
   if (o.members) o.spares = cp ? 2 : draw.one_of("spares", {1, 2});
   o.old_version = static_cast<ClusterVersion>(
       draw.between("old_version", 1, number_of(ClusterVersion::kNewest) - 1));
-  if (o.levels || (!cp && (o.salvage_crash || o.scripts))) {
+  if (o.levels || (!cp && ((o.salvage_crash && o.damage) || o.scripts))) {
     o.chaos = draw.between("chaos", 2, 6) * kSecond;
   } else {
     o.chaos = cp ? draw.between("chaos", 3, 10) * kSecond

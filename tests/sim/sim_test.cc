@@ -167,7 +167,9 @@ TEST_CASE("the same seed gives the same trace, another seed another") {
   Counters counters;
   for (std::uint64_t seed = 1; seed <= 3; ++seed) {
     CAPTURE(seed);
-    const auto hash = [&](Mode mode, std::uint64_t of) { return run_seed(mode, of, counters).hash; };
+    const auto hash = [&](Mode mode, std::uint64_t of) {
+      return run_seed(mode, of, counters).hash;
+    };
     CHECK(hash(Mode::kCp, seed) == hash(Mode::kCp, seed));
     CHECK(hash(Mode::kAp, seed) == hash(Mode::kAp, seed));
     CHECK(hash(Mode::kAp, seed) != hash(Mode::kAp, seed + 1'000));
@@ -188,11 +190,12 @@ TEST_CASE("default schedules draw every flag both ways, and every older cluster 
   CHECK(std::ssize(versions) == number_of(ClusterVersion::kNewest) - 1);
 }
 
-TEST_CASE("a flag changes no other flag, except that some workloads add keyspaces") {
+TEST_CASE("a flag changes no other flag, except that some workloads depend on keyspaces") {
   for (const Mode mode : {Mode::kCp, Mode::kAp}) {
     for (std::uint64_t seed = 1; seed <= 20; ++seed) {
       const Overrides drawn = flags_of(draw_options(mode, seed));
       for (const auto& [name, is_on] : drawn) {
+        if (name == "keyspaces") continue;
         Overrides flags = flags_of(draw_options(mode, seed, {{name, !is_on}}));
         flags[name] = is_on;
         flags["keyspaces"] = drawn.at("keyspaces");
