@@ -30,13 +30,24 @@ struct ReplicatedCell {
   std::string value;
   Counter counter;
   Siblings siblings;
+  // Both follow from the siblings, if those are tentative expiries (ap/replica/expiry_mark.h).
+  bool marked = false;
+  Counter hidden;  // resets that a renewal can still undo
 
   bool has_register() const { return bool(tag.dot); }
-  bool live() const { return (has_register() && !deletes) || counter.live() || siblings.live(); }
+  bool live() const {
+    if (has_register() && !deletes) return true;
+    return marked ? visible_counter().live() : counter.live() || siblings.live();
+  }
+  Counter visible_counter() const {
+    Counter visible = counter;
+    visible.merge(hidden);
+    return visible;
+  }
   bool empty() const { return !has_register() && counter.empty() && siblings.empty(); }
-  // True if any part is a tombstone.
+  // True if any part is a tombstone or a mark.
   bool has_gone() const {
-    return deletes || !std::ranges::all_of(counter.slots(), &CounterSlot::live) ||
+    return deletes || marked || !std::ranges::all_of(counter.slots(), &CounterSlot::live) ||
            std::ranges::any_of(siblings.all(), [](const Sibling& one) { return !one.value; });
   }
   // Visits the writes that the cell consists of.

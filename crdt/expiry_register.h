@@ -11,6 +11,8 @@
 //     a adds x, sets a deadline ──► the deadline passes, a seals with {x} ──┐
 //     b adds y, unaware of the deadline ────────────────────────────────────┴──► all hold y
 //
+// The removal itself is tentative while a later time can still arrive (ap/replica/expiry_mark.h).
+//
 // Source  Zawirski et al., "Eventually Consistent Register Revisited", arXiv:1511.05010: a
 //         multi-value register whose concurrent values are resolved by an order on the values.
 #pragma once
@@ -69,9 +71,19 @@ struct Moment {
   // What the writer had seen. An open time without a context counts as having seen everything.
   std::optional<ExpiryContext> seen = {};
   Counter totals = {};  // the key's own counter, as the writer saw it
+  // The writer has seen an expiry of the key, and also the renewal that overrules it.
+  bool continues = false;
 
   bool open() const { return state == State::kOpen; }
   Dot lineage() const { return origin ? origin : content; }
+  // Whether the writer had seen a live increment of `slot`. A slot stores only a running total, so
+  // the answer for an element is yes if the writer may have.
+  bool saw_increments(const CounterSlot& slot, bool is_key) const {
+    if (!seen || seen->covers(slot.dot())) return true;
+    if (!is_key) return seen->covers({slot.actor, std::max(slot.begun, next(slot.seen))});
+    const CounterSlot* then = totals.find(slot.actor);
+    return then != nullptr && then->begun == slot.begun && then->last > slot.seen;
+  }
   friend bool operator==(const Moment&, const Moment&) = default;
 };
 
@@ -112,6 +124,12 @@ struct CellPart {
   friend bool operator==(const CellPart&, const CellPart&) = default;
 };
 
+inline CellPart visible_part(const ReplicatedCell& cell) {
+  CellPart part{cell.has_register() && !cell.deletes, cell.visible_counter()};
+  part.counter.drop([](const CounterSlot& slot) { return !slot.live(); });
+  return part;
+}
+
 // Returns the writes of `cell` that the seals among `times` remove. `is_key` is false for an
 // element. The result does not depend on the order of `times`.
 //
@@ -120,6 +138,7 @@ struct CellPart {
 inline CellPart sealed_part(const std::vector<Moment>& times, const ReplicatedCell& cell,
                             bool is_key) {
   CellPart part;
+  const Counter counter = cell.visible_counter();
   for (const Moment& seal : times) {
     if (seal.open() || !seal.seen) continue;
     const auto is_saved = [&](const auto& saw) {
@@ -135,20 +154,15 @@ inline CellPart sealed_part(const std::vector<Moment>& times, const ReplicatedCe
       };
       part.has_register |= saw(seal) && !is_saved(saw);
     }
-    for (const CounterSlot& slot : cell.counter.slots()) {
-      const auto observed = [&](const Moment& time) -> const CounterSlot* {
-        if (time.seen->covers(slot.dot())) return &slot;
-        const CounterSlot* then = is_key ? time.totals.find(slot.actor) : nullptr;
-        const bool is_prefix = then != nullptr && then->begun == slot.begun &&
-                               then->last > slot.seen && then->last <= slot.last;
-        return is_prefix ? then : nullptr;
-      };
-      const auto saw = [&](const Moment& time) {
-        return observed(time) != nullptr ||
-               (!slot.seen && time.seen->covers({slot.actor, slot.begun}));
-      };
-      const CounterSlot* removed = slot.live() ? observed(seal) : nullptr;
-      if (removed == nullptr || is_saved(saw)) continue;
+    for (const CounterSlot& slot : counter.slots()) {
+      const CounterSlot* removed = &slot;
+      if (!seal.seen->covers(slot.dot())) {
+        removed =
+            is_key && seal.saw_increments(slot, true) ? seal.totals.find(slot.actor) : nullptr;
+      }
+      const auto saw = [&](const Moment& time) { return time.saw_increments(slot, is_key); };
+      if (!slot.live() || removed == nullptr || removed->last > slot.last || is_saved(saw))
+        continue;
       const CounterSlot* longest = part.counter.find(slot.actor);
       if (longest != nullptr && longest->last >= removed->last) continue;
       CounterSlot prefix = slot;
@@ -162,8 +176,9 @@ inline CellPart sealed_part(const std::vector<Moment>& times, const ReplicatedCe
 
 // Whether `part` is all that is live in the register and the counter of `cell`.
 inline bool is_whole(const CellPart& part, const ReplicatedCell& cell) {
+  const Counter counter = cell.visible_counter();
   return part.has_register == (cell.has_register() && !cell.deletes) &&
-         std::ranges::all_of(cell.counter.slots(), [&](const CounterSlot& slot) {
+         std::ranges::all_of(counter.slots(), [&](const CounterSlot& slot) {
            const CounterSlot* removed = part.counter.find(slot.actor);
            return !slot.live() || (removed != nullptr && removed->last == slot.last);
          });

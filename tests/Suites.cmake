@@ -84,7 +84,8 @@ set(durations
   lab/run/virtual=15 laws/refusal=20 laws/sequential=10
   model/mode_switch=15 planted/ap=20 sim/sim=40 sim/timed=40)
 # Files with long seeded loops. NAME runs a fifth of the iterations, and NAME_all runs all of them.
-set(sampled ap/replica/schedule lab/run/virtual net/door/door_mutation sim/sim sim/timed)
+set(sampled ap/engine/renewal ap/replica/expiry_model ap/replica/schedule lab/run/virtual
+  net/door/door_mutation sim/sim sim/timed)
 # These sample less than a fifth.
 list(APPEND sampled laws/refusal laws/sequential)
 # Files that run up to ten nodes under load.

@@ -105,7 +105,7 @@ ExplainResult explain(const Replica& replica, const Table& table, const Names& n
                       const std::string& key) {
   ExplainResult out;
   const auto id_of = [&](const Dot& dot) { return is_beginning(dot) ? "" : names.id(dot); };
-  const std::optional<Cell> cell = replica.load(key);
+  const std::optional<Cell> cell = replica.load(key).transform(without_marks);
   if (cell && cell->has_register()) {
     const Dot& dot = cell->tag.dot;
     out.parts.push_back(

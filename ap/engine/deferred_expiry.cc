@@ -44,7 +44,41 @@ KeyUse use_of_key(const DataCommand& command, const DataCommand::Args& args, std
                                                                  : KeyUse::kNeedsExisting;
 }
 
+// The visible writes of a cell, except those that the node of `since` has made from then on.
+CellPart written_before(const Cell& cell, const Dot& since) {
+  const auto is_old = [&](const Dot& dot) {
+    return dot.actor.node != since.actor.node || dot < since;
+  };
+  CellPart old = visible_part(cell);
+  old.has_register &= is_old(cell.tag.dot);
+  old.counter.drop([&](const CounterSlot& slot) { return !is_old(slot.dot()); });
+  return old;
+}
+
+void expire_old_contents(Replica& replica, ReplicaData& store, const std::string& key,
+                         std::int64_t deadline, const Dot& since) {
+  std::optional<ExpiryMark> mark = replica.new_mark(key, deadline);
+  const auto expire = [&](const std::string& row, bool always) {
+    const Cell cell = replica.load(row).value_or(Cell());
+    const CellPart old = written_before(cell, since);
+    if (always || !old.empty()) replica.expire_part(row, cell, old, mark);
+  };
+  data::each_row(store, key, [&](const std::string& row) {
+    if (row != key && !is_expiry(row)) expire(row, false);
+  });
+  if (mark) mark->unanswered = true;
+  expire(key, true);
+  store.end(expiry_name(key));
+}
+
 }  // namespace
+
+bool replaces_key(const DataCommand& command, const DataCommand::Args& args, std::size_t index) {
+  const bool is_target = command.kind == DataCommand::Kind::kGathers
+                             ? index == command.added_key()
+                             : command.name == "getdel" || (command.name == "rename" && index == 2);
+  return is_target || use_of_key(command, args, index) == KeyUse::kReplaces;
+}
 
 DataResult run_deferring_expiry(Replica& replica, const Table& table, const DataRequest& request,
                                 RequestBudget& budget, Executed& done) {
@@ -63,7 +97,9 @@ DataResult run_deferring_expiry(Replica& replica, const Table& table, const Data
     if (!deadline || !expiry_is_doubtful(replica, key, *deadline)) return;
     const KeyUse use =
         use_of_key(command, request.args, static_cast<std::size_t>(&key - guarded.args.data()));
-    if (use == KeyUse::kUpdates) store.give(key, kSuspended, *deadline);
+    Executed suspension;  // is no write of the command
+    if (use == KeyUse::kUpdates)
+      ReplicaData(replica, table, suspension).give(key, kSuspended, *deadline);
     if (use == KeyUse::kNeedsExisting) key = kElementArea;  // absent, as for a read
   });
   return run_data(budget, store, guarded);
@@ -86,9 +122,7 @@ void resolve_deferred_expiry(Replica& replica, const Table& table) {
       if (expiry.lease > store.now()) {
         store.set_moment(key, expiry.lease);
       } else {
-        data::each_row(store, key,
-                       [&](const std::string& name) { replica.end_before(name, one.dot); });
-        store.end(expiry_name(key));
+        expire_old_contents(replica, store, key, expiry.lease, one.dot);
       }
       break;
     }

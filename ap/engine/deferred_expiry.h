@@ -1,6 +1,6 @@
 // Keeps an unverified clock from deleting data through expiry.
 //
-// A write to an expired key first deletes the old contents, and that delete replicates. If only an
+// A write to an expired key first expires the old contents, and that expiry replicates. If only an
 // unverified clock says that the key has expired, the write suspends the TTL instead and applies on
 // top of the old contents. Once the clock is verified, the replica restores the deadline, or
 // deletes the old contents and keeps the new writes. The key's expiry row holds all the state.
@@ -12,6 +12,9 @@
 #include "core/api/request.h"
 
 namespace capstan::ap {
+
+// Whether the command deletes or overwrites the key at `index` of its arguments, whatever it holds.
+bool replaces_key(const DataCommand& command, const DataCommand::Args& args, std::size_t index);
 
 // Replaces run_data() on a replica.
 DataResult run_deferring_expiry(Replica& replica, const Table& table, const DataRequest& request,

@@ -123,6 +123,7 @@ void Engine::State::tick() {
       const SlicedTask::Pin pin(replica.keeps_back());
       replica.tick();
     }
+    finish_merge();
     end_keys();
     if (may_build_indexes(config, table)) rank_indexes.step();
   });
@@ -195,17 +196,29 @@ void Engine::State::end_keys() {
   if (present.front().id == config.self) requests.forget_lasting();
 }
 
-// One member does it, the others only what it leaves. Returns false if it could not begin.
+// The first reachable member sweeps, the others only what it leaves. Returns false if it could not begin.
 bool Engine::State::sweep() {
   constexpr Micros kLeft = 5 * kSecond;
   constexpr Micros kBacklogInterval = 3 * kMillisecond;
   next_sweep.reset();
+  const Micros upto = horizon.advance(
+      {.monotonic = clock.now().monotonic,
+       .wall = replica.time().earliest,
+       .complete_until = replica.complete_until(),
+       .all_reachable = membership.all_reachable(),
+       .may_be_tentative = config.cluster_version() >= ClusterVersion::k4 &&
+                           !replica.has_staged_sync() && !mutants::expiry_awaits_all});
   if (!may_reclaim()) return false;
+  const auto first = std::ranges::find_if(present, [this](const Member& member) {
+    return member.id == config.self || membership.reachable(member.id);
+  });
+  const Micros delay = first != present.end() && first->id == config.self ? 0 : kLeft;
   const bool prepared = !replica.moments().any() || reclaimer.prepare_expiry_scan();
   if (prepared) {
     reclaimer.advance();
-    reclaimer.expire(replica.complete_until() - (present.front().id == config.self ? 0 : kLeft));
+    reclaimer.expire(upto - delay);
   }
+  reclaimer.finalize(delay);
   if (reclaimer.is_exhausted()) next_sweep = clock.now().monotonic + kBacklogInterval;
   return prepared;
 }
@@ -301,13 +314,14 @@ void Engine::State::advance_publication() {
     if (!replica.can_publish() || stop >= Stop::kMark) return;
     start_job([this] {
       replica.publish();
-      reveal_survivors();
+      finish_merge();
     });
   });
 }
 
 // Writes that survive a seal must be visible to the next read.
-void Engine::State::reveal_survivors() {
+void Engine::State::finish_merge() {
+  if (stop < Stop::kMark && !wal.pressure().congested()) marks.send_answers();
   if (replica.has_seal_notices() && may_reclaim()) reclaimer.advance();
 }
 

@@ -53,9 +53,12 @@ bool uses_lease(const RequestBody& body) {
   return std::visit(uses, body);
 }
 
-bool uses_keys_of_lease(const RequestBody& body) {
+// The keys of a lease, or those that a script computes.
+bool uses_unnamed_keys(const RequestBody& body) {
   const auto* query = std::get_if<LeaseTimeToLiveRequest>(&body);
-  return std::holds_alternative<LeaseRevokeRequest>(body) || (query != nullptr && query->keys);
+  const auto* txn = std::get_if<TxnRequest>(&body);
+  return std::holds_alternative<LeaseRevokeRequest>(body) || (query != nullptr && query->keys) ||
+         (txn != nullptr && has_script(*txn));
 }
 
 // A large reply that waits for the disk counts towards its connection's memory.
@@ -265,7 +268,8 @@ void Engine::submit(Request&& request, Answer answer) {
                                         "large keys. Not applied; safe to retry later."));
   }
   const Micros wait = request.timeout > 0 ? request.timeout : kHeldWaitMax;
-  s.held.add({std::move(request), std::move(answer), s.clock.now().monotonic + wait, *barrier});
+  const Micros now = s.clock.now().monotonic;
+  s.held.add({std::move(request), std::move(answer), now, now + wait, *barrier});
   if (!may_run) s.schedule_retry();
 }
 
@@ -274,10 +278,30 @@ bool Engine::State::must_wait(const Request& request) {
   if (access.holds_requests() && !request.caller.node_itself && !access.member_refusal(false)) {
     return true;
   }
-  if (awaits_merge(request)) return true;
-  return reclaimer.may_have_work() && is_write(request.body) && !access.refusal(true) &&
-         !write_refusal(request.body) && !disk_refusal(request.body) &&
+  if (awaits_merge(request) || awaits_contents(request)) return true;
+  return reclaimer.may_have_work() && is_write(request.body) && may_apply(request) &&
          !requests.prepare(request.body);
+}
+
+// Whether Submission::admitted() would let a write run now.
+bool Engine::State::may_apply(const Request& request) {
+  return !access.refusal(true) && !write_refusal(request.body) && !disk_refusal(request.body) &&
+         !request_ids.find(request.request_id) &&
+         !(needs_peers(request.levels.write) && levels.write_refusal(request));
+}
+
+// At `local`, a renewed key stays expired until its contents are back (ap/replica/expiry_mark.h).
+bool Engine::State::awaits_contents(const Request& request) const {
+  if (replica.marks().awaited().empty() || request.levels.read <= ConsistencyLevel::kLocal ||
+      mutants::contents_not_awaited) {
+    return false;
+  }
+  bool awaits = false;
+  const auto check = [&](const KeyBounds& bounds) { awaits |= marks.awaits_contents(bounds); };
+  each_named_range(request.body, check);
+  if (uses_lease(request.body)) check(KeyBounds::between(std::string(kElementArea), {}));
+  if (uses_unnamed_keys(request.body)) check(KeyBounds::between({}, {}));
+  return awaits && !request_ids.find(request.request_id);
 }
 
 // A write reads no row if the disk refuses it, or if it repeats an applied request.
@@ -312,10 +336,7 @@ bool Engine::State::reads_staged_rows(const RequestBody& body) {
   const std::optional<KeyBounds> page = scan_page_bounds(replica, table, body);
   page ? check(*page) : each_named_range(body, check);
   if (uses_lease(body)) check_key(SyncStage::kLeasesKey);
-  const auto* txn = std::get_if<TxnRequest>(&body);
-  if (uses_keys_of_lease(body) || (txn != nullptr && has_script(*txn))) {
-    check(KeyBounds::between({}, {}));
-  }
+  if (uses_unnamed_keys(body)) check(KeyBounds::between({}, {}));
   return !current;
 }
 
@@ -343,7 +364,15 @@ void Engine::State::retry_held() {
     }
     if (!why && !is_ready) why = is_ready.error();
     if (!why && !mutants::stopped_merge_awaited) why = merge_refusal(request);
-    if (!why && clock.now().monotonic >= one.deadline) {
+    const Micros now = clock.now().monotonic;
+    if (!why && now >= std::min(one.deadline, one.since + LevelGate::kWaitMax) &&
+        awaits_contents(request)) {
+      why = {request.levels.read < ConsistencyLevel::kQuorum ? Reason::kStale : Reason::kNoQuorum,
+             "refused: a key expired on " + config.name +
+                 " while another node renewed it, and that node has not sent its contents yet. "
+                 "Not applied; retry, or use another node."};
+    }
+    if (!why && now >= one.deadline) {
       why = access.refusal(false).value_or(Refusal{
           Reason::kOverloaded, std::string("refused: the request waited too long for ") +
                                    (replica.is_publishing() ? "the writes of a peer to be merged"

@@ -147,7 +147,7 @@ void Engine::State::dispatch(MemberId from, Body& body) {
     }
   };
   std::visit(Dispatch{*this, from}, body);
-  reveal_survivors();
+  finish_merge();
 }
 
 bool Engine::State::auth_admits(MemberId from, const Body& body) {

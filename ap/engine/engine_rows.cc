@@ -57,9 +57,11 @@ std::size_t record_misrouted(Replica& replica, const std::string& name, const Ce
 
 // Every concurrent write survives this delete.
 void delete_observed(Replica& replica, const std::string& name, const Cell& cell) {
-  CellPart live{bool(content_of(cell)), cell.counter};
-  live.counter.drop([](const CounterSlot& slot) { return !slot.live(); });
-  replica.remove_part(name, cell, live, false);
+  if (cell.marked) {
+    replica.finalize_marks(name);
+    return delete_observed(replica, name, replica.load(name).value_or(Cell()));
+  }
+  replica.remove_part(name, cell, visible_part(cell), false);
   if (cell.siblings.live()) replica.assign(name, std::nullopt);
 }
 
@@ -92,7 +94,8 @@ bool Engine::evict_rows(const StoredRows& rows, const VersionVector& taken_along
   }
   std::size_t recorded = 0;
   for (const auto& [name, cell] : rows) {
-    recorded += record_misrouted(s.replica, name, decode_cell(cell), taken_along, orphans);
+    recorded +=
+        record_misrouted(s.replica, name, without_marks(decode_cell(cell)), taken_along, orphans);
   }
   if (recorded > 0) {
     trace(Level::kWarn, "misrouted_writes",

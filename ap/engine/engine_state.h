@@ -17,6 +17,7 @@
 #include "ap/engine/data_summary.h"
 #include "ap/engine/engine.h"
 #include "ap/engine/episodes.h"
+#include "ap/engine/expiry_horizon.h"
 #include "ap/engine/fates.h"
 #include "ap/engine/heartbeat_trigger.h"
 #include "ap/engine/held_requests.h"
@@ -74,7 +75,7 @@ struct Engine::State {
   void end_keys();
   bool sweep();
   void advance_publication();
-  void reveal_survivors();
+  void finish_merge();
   bool pushes_now();
   void release(WalWriter::Outputs outputs);
   void take_durable();
@@ -99,6 +100,7 @@ struct Engine::State {
   bool must_wait(const Request& request);
   bool awaits_merge(const Request& request);
   std::optional<Refusal> merge_refusal(const Request& request);
+  bool awaits_contents(const Request& request) const;
   bool reads_staged_rows(const RequestBody& body);
   void schedule_retry();
   void retry_held();
@@ -106,6 +108,7 @@ struct Engine::State {
   void finish_running(Answer& answer);
   void update_summary();
   std::optional<Refusal> write_refusal(const RequestBody& body) const;
+  bool may_apply(const Request& request);
   std::optional<Refusal> disk_refusal(const RequestBody& body) const;
   std::string who_has(const VersionVector& after) const;
   ReplyHeader header() const;
@@ -124,7 +127,9 @@ struct Engine::State {
   JobQueue jobs{config, table};
   Members members{config, replica, table};  // who belongs to the cluster
   Membership membership;                    // which members are reachable
-  Reclaimer reclaimer{replica, table};
+  MarkResolver marks{replica, table};
+  Reclaimer reclaimer{replica, table, marks};
+  ExpiryHorizon horizon;
   Requests requests{replica,
                     table,
                     reclaimer,

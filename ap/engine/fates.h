@@ -24,7 +24,12 @@ namespace capstan::ap {
 // The writes that a cell holds. visit(dot, fate).
 template <class Visit>
 void each_fate(ByteView key, const Cell& cell, const Visit& visit) {
+  const ExpiryMark mark = cell.marked ? combined_mark(cell) : ExpiryMark();
   cell.each_dot([&](const Dot& dot) {
+    const CounterSlot* hidden = mark.counts.find(dot.actor);
+    if (dot == mark.hides || (hidden != nullptr && hidden->dot() == dot)) {
+      return visit(dot, WriteFate::kExpired);
+    }
     visit(dot, dot == cell.tag.dot ? Books::of_content(key) : WriteFate::kMerged);
   });
 }

@@ -21,7 +21,7 @@ class HeldRequests {
   struct Held {
     Request request;
     Answer answer;
-    Micros deadline = 0;  // monotonic
+    Micros since = 0, deadline = 0;  // monotonic
     ReadBarrier barrier = {};
   };
   // Returns false to keep the request. Otherwise it has taken care of the answer.

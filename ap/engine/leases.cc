@@ -110,6 +110,14 @@ LeasesResult Leases::all(RequestBudget& budget) const {
   return out;
 }
 
+bool Leases::follow_lease(const std::string& key) {
+  const std::optional<Moment> own = store_.given_moment(key);
+  if (!own || own->lease == 0 || !holds(own->lease)) return false;
+  const std::int64_t ends = store_.moment(name_of(own->lease)).value_or(0);
+  if (ends > own->ms) store_.give(key, ends, own->lease);
+  return ends > own->ms;
+}
+
 void Leases::hang(const std::string& key, std::int64_t id) {
   store_.give(key, store_.moment(name_of(id)).value_or(store_.now()), id);
   if (!store_.get(member_name(id, key))) store_.keep(member_name(id, key));

@@ -34,6 +34,9 @@ class Leases {
   // `key` was just put under the lease, which is there.
   void hang(const std::string& key, std::int64_t id);
 
+  // Gives `key` the deadline of its lease if that is later, as after a concurrent keep-alive.
+  bool follow_lease(const std::string& key);
+
   static Reply none(std::int64_t id);
 
  private:

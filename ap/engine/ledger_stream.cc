@@ -43,9 +43,7 @@ LedgerStream::LedgerStream(Books& books, const Table& table, const Names& names,
   };
   books.settle_additions();
   table.scan(Space::kCell, {}, {}, [&](ByteView key, ByteView bytes) {
-    each_fate(key, decode_cell(bytes), [&](const Dot& dot, WriteFate fate) {
-      into(fate == WriteFate::kMerged ? fate : WriteFate::kSurvived)(dot);
-    });
+    each_fate(key, decode_cell(bytes), [&](const Dot& dot, WriteFate fate) { into(fate)(dot); });
     return true;
   });
   books.for_each_collected(into(WriteFate::kSurvived));

@@ -24,7 +24,7 @@ std::string outline_of(const Cell& cell) {
   Cell outline;
   outline.tag = cell.tag;
   outline.deletes = cell.deletes;
-  outline.counter = cell.counter;
+  outline.counter = cell.visible_counter();
   return encode_cell(outline);
 }
 

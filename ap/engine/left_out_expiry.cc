@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "ap/replica/expiry_mark.h"
 #include "ap/replica/moment.h"
 #include "datatypes/element.h"
 
@@ -63,6 +64,28 @@ LeftOutExpiry::LeftOutExpiry(const Replicas& replicas, const std::string& key,
   if (deadline_among(times) <= replicas.now_ms) ended_ = std::move(times);
   // The log removes the key itself if the other members had the same deadline.
   ends_for_others_ = !saved_ && std::ranges::any_of(own.all(), unreported);
+
+  if (!ours.marked) return;
+  const ExpiryMark mark = combined_mark(ours);
+  is_hidden_ = !ours.live() && !own.live() && live_collections(replicas.rows, key).empty();
+  marks_reach_others_ = std::ranges::any_of(ours.siblings.all(), unreported);
+  for (const Sibling& one : at_switch.all()) {
+    if (!one.value) continue;
+    const Renewal theirs_time{one.dot, decode_moment(*one.value)};
+    is_renewed_ |= theirs_time.overrules(mark);
+    if (is_renewed_ || theirs_time.time.ms <= mark.ms) marks_reach_others_ = false;
+  }
+}
+
+Cell LeftOutExpiry::unmarked(const Cell& cell) const {
+  if (!cell.marked) return cell;
+  Cell rest = without_marks(cell);
+  if (is_renewed_) rest.counter = cell.counter;
+  if (!marks_reach_others_) return rest;
+  if (has_hidden_register(cell)) rest.tag = {cell.tag.stamp.just_after(), kExpiryDelete};
+  if (!rest.counter.empty() && !rest.counter.live()) rest.counter.reset(kExpiryDelete);
+  if (!rest.live()) rest.version = 0;
+  return rest;
 }
 
 bool LeftOutExpiry::removes(ByteView name, const Cell& cell) const {

@@ -49,6 +49,13 @@ class LeftOutExpiry {
   // Such a row as its deletion. nullopt: the other members' contents are not affected.
   std::optional<Cell> after_expiry(Cell cell) const;
 
+  // Whether the excluded member has expired the key tentatively, and holds nothing of it now.
+  bool is_hidden() const { return is_hidden_; }
+  // A row of the key without its marks (ap/replica/expiry_mark.h). The marks remove what the other
+  // members had only if those did not know a deadline themselves.
+  Cell unmarked(const Cell& cell) const;
+  bool marks_reach_others() const { return marks_reach_others_; }
+
  private:
   std::vector<Moment> ended_;  // the excluded member's times
   std::string outline_;
@@ -56,6 +63,7 @@ class LeftOutExpiry {
   bool is_news_ = false, others_had_deadline_ = false, has_orphaned_deadline_ = false;
   bool saved_ = false;  // by a later deadline of the other members
   bool ends_for_others_ = false;
+  bool is_hidden_ = false, marks_reach_others_ = false, is_renewed_ = false;
 };
 
 }  // namespace capstan::ap

@@ -21,6 +21,12 @@ CAPSTAN_ENGINE_MUTANT(watches_wait_for_job);  // no watch stream is woken during
 CAPSTAN_ENGINE_MUTANT(page_ends_early);       // deleted keys count toward the end of a SCAN page
 CAPSTAN_ENGINE_MUTANT(marker_evicted_first);  // a switch deletes a marker before its additions
 
+// Expiry
+CAPSTAN_ENGINE_MUTANT(delete_keeps_marks);    // a renewal restores a key that a client has deleted
+CAPSTAN_ENGINE_MUTANT(contents_not_awaited);  // a quorum read misses the contents of a renewed key
+CAPSTAN_ENGINE_MUTANT(expiry_awaits_all);     // no value is freed while a member is unreachable
+CAPSTAN_ENGINE_MUTANT(refusal_expires_key);   // a command expires its key before it is refused
+
 // A full or hung disk
 CAPSTAN_ENGINE_MUTANT(stopped_merge_awaited);  // a request waits for a merge that cannot continue
 CAPSTAN_ENGINE_MUTANT(refused_write_merges);   // a write waits for a merge before it is refused

@@ -8,6 +8,7 @@
 #include <utility>
 #include <vector>
 
+#include "ap/engine/leases.h"
 #include "ap/engine/mutants.h"
 #include "ap/engine/replica_data.h"
 #include "datatypes/data_elements.h"
@@ -125,11 +126,11 @@ void Reclaimer::expire(Micros upto) {
       if (prepare_scan(Space::kCell, left_)) data::reclaim(store, key, left_);
     } else if (!data::has_ended(store, key)) {
       data::stay(store, key);  // a later write has replaced the value
-    } else {
+    } else if (!Leases(store).follow_lease(key)) {
       const std::vector<Moment> times = applicable_moments(table_, key);
       const bool all = has_open_expired(latest_expiry(times), replica_.wall());
       if (all || (!is_scheduled(key) && std::ranges::none_of(times, is_deletion))) {
-        step(key, times, all);
+        take_step(key, {times, all});
       }
     }
     replica_.cut_if_large();
@@ -140,6 +141,7 @@ void Reclaimer::advance() {
   take_notices();
   while (left_ > 0 && !queue_.empty() && queue_.begin()->first <= replica_.time().monotonic) {
     run(std::string(queue_.begin()->second));
+    replica_.cut_if_large();
     left_ -= std::min<std::size_t>(left_, 1);
   }
 }
@@ -157,122 +159,198 @@ void Reclaimer::run(const std::string& key) {
     schedule(key, kSyncPollInterval);
     return;
   }
-  // Without survivors, nothing is lost by waiting for a later TTL.
-  if (!sweep.urgent && latest && latest->state == Moment::State::kSealed &&
-      !has_survivors(table_, key, times)) {
+  // Without marks, a sweep would defeat a later TTL. It is needed only to show survivors.
+  if (replica_.cluster_version() < ClusterVersion::k4 && !sweep.urgent && latest &&
+      latest->state == Moment::State::kSealed && !has_survivors(table_, key, times)) {
     return forget(key);
   }
   sweep.urgent = true;
-  step(key, times, false);
+  take_step(key, {times});
 }
 
+// ---- Writes to a hidden key ---------------------------------------------------------------------
+
 bool Reclaimer::may_have_work() const {
-  return !sweeps_.empty() || replica_.has_seal_notices() ||
+  return !sweeps_.empty() || replica_.has_seal_notices() || replica_.marks().any() ||
          replica_.moments().maybe_due(replica_.wall() / kMillisecond);
 }
 
-bool Reclaimer::prepare_write(const std::string& key) {
-  take_notices();
-  const std::vector<Moment> times = applicable_moments(table_, key);
-  const std::optional<Moment> latest = latest_expiry(times);
-  if (!latest) return true;
-  // ap/engine/deferred_expiry.h handles a deadline that only an unverified clock has reached.
-  const bool all = has_open_expired(latest, replica_.time().earliest);
-  const auto sweep = sweeps_.find(key);
-  const bool unapplied = has_seal(times) && sweep != sweeps_.end() && !sweep->second.waits_for_sync;
-  return (latest->open() && !all && !unapplied) || step(key, times, all);
+bool Reclaimer::is_small(const std::string& key) const {
+  std::uint64_t rows = 0;
+  for (const std::string& name : live_collections(table_, key)) rows += tally_of(table_, name);
+  return rows * (1 + key.size() / data::kChunkRowBytes) <= data::kInlineRemovalRows;
 }
 
-void Reclaimer::finish(const std::string& key, RequestBudget& budget) {
+// Concurrent removals can leave the TTL of an empty collection.
+bool Reclaimer::has_only_ttl(const std::string& key) const {
+  Executed nothing;
+  const ReplicaData store(replica_, table_, nothing);
+  return store.expires() && store.has(expiry_name(key)) && !store.has(key) &&
+         !data::has_collection(store, key) && !replica_.marks().awaited().contains(key);
+}
+
+std::optional<Reclaimer::Step> Reclaimer::step_before_write(const std::string& key) {
+  if (!may_have_work()) return std::nullopt;
+  take_notices();
+  Step step{applicable_moments(table_, key)};
+  const std::optional<Moment> latest = latest_expiry(step.times);
+  if (!latest) return std::nullopt;
+  // ap/engine/deferred_expiry.h handles a deadline that only an unverified clock has reached.
+  step.all = has_open_expired(latest, replica_.time().earliest);
+  const auto sweep = sweeps_.find(key);
+  const bool unapplied =
+      has_seal(step.times) && sweep != sweeps_.end() && !sweep->second.waits_for_sync;
+  if (latest->open() && !step.all && !unapplied) return std::nullopt;
+  return step;
+}
+
+bool Reclaimer::prepare_write(const std::string& key) {
+  const std::optional<Step> step = step_before_write(key);
+  if (!step || (is_small(key) && !mutants::refusal_expires_key)) return true;
+  const bool complete = take_step(key, *step);
+  replica_.cut_if_large();
+  return complete;
+}
+
+bool Reclaimer::has_remains(const std::string& key, bool replaces) {
+  const bool is_doubtful =
+      replica_.time().earliest != replica_.wall() &&
+      has_open_expired(latest_expiry(applicable_moments(table_, key)), replica_.wall());
+  return is_doubtful || (replaces && marks_.is_marked(key)) || step_before_write(key) ||
+         has_only_ttl(key);
+}
+
+bool Reclaimer::finish(const std::string& key, bool replaces, RequestBudget& budget) {
+  const bool discards = replaces && marks_.is_marked(key);
+  if (discards) marks_.discard(key);
+  std::optional<Step> step = step_before_write(key);
+  if (!step) {
+    if (!has_only_ttl(key)) return discards;
+    replica_.write(expiry_name(key), std::nullopt);
+    return true;
+  }
+  RequestBudget unlimited;
+  step->replaces = replaces;
+  step->whole = is_small(key) ? &unlimited : &budget;
+  if (!replica_.in_trial()) return take_step(key, *step);
   Sweep sweep;
-  sweep.times = applicable_moments(table_, key);
-  const std::optional<Moment> latest = latest_expiry(sweep.times);
-  if (!latest || latest->open()) return;
-  std::size_t unlimited = SIZE_MAX;
-  if (remove_rows(key, sweep, false, unlimited, budget)) clear_expiry_row(key, false);
+  std::size_t left = SIZE_MAX;
+  if (remove_rows(key, sweep, *step, left, *step->whole)) clear_expiry_row(key, step->all);
+  return true;
 }
 
 // ---- Sweeping -----------------------------------------------------------------------------------
 
-bool Reclaimer::step(const std::string& key, const std::vector<Moment>& times, bool all) {
+// Every renewal is here if all members have the key's times, and have reported since the deadline.
+std::optional<ExpiryMark> Reclaimer::tentative_mark(const std::string& key,
+                                                    const Step& step) const {
+  if (step.replaces || std::ranges::any_of(step.times, is_deletion)) return std::nullopt;
+  std::int64_t deadline = 0;
+  for (const Moment& time : step.times) {
+    if (step.all || !time.open()) deadline = std::max(deadline, time.ms);
+  }
+  const Cell times = replica_.load(expiry_name(key)).value_or(Cell());
+  const bool is_awaited = replica_.marks().awaited().contains(key);
+  if (is_awaited && !step.all) {
+    // The new marks include the old ones, which the renewal must still overrule.
+    const auto old = overruled_mark(times, replica_.load(key).value_or(Cell()));
+    if (old) return ExpiryMark{.ms = old->ms, .seen = old->seen};
+  }
+  bool is_final = !is_awaited && replica_.complete_until() / kMillisecond >= deadline;
+  times.each_dot([&](const Dot& dot) { is_final = is_final && replica_.everywhere(dot); });
+  return is_final ? std::nullopt : replica_.new_mark(key, deadline);
+}
+
+bool Reclaimer::take_step(const std::string& key, const Step& step) {
   Sweep fresh;
   const auto known = sweeps_.find(key);
   Sweep& sweep = known != sweeps_.end() ? known->second : fresh;
   if (known == sweeps_.end()) sweep.noticed = replica_.wall();
-  if (sweep.times != times || sweep.resume_at.empty()) {
-    sweep.times = times;
+  if (sweep.times != step.times || sweep.resume_at.empty() || step.whole != nullptr) {
+    sweep.times = step.times;
     sweep.resume_at.clear();
     sweep.began_in_sync = !is_synced(sweep);
     sweep.waits_for_sync = false;
   }
 
   // A small key is never left half removed.
-  std::uint64_t rows = 0;
-  for (const std::string& name : live_collections(table_, key)) rows += tally_of(table_, name);
-  const bool small = rows * (1 + key.size() / data::kChunkRowBytes) <= data::kInlineRemovalRows;
-  const std::size_t allowed = small && sweep.resume_at.empty() ? SIZE_MAX : left_;
+  const bool at_once = step.whole != nullptr || (sweep.resume_at.empty() && is_small(key));
+  const std::size_t allowed = at_once ? SIZE_MAX : left_;
   std::size_t left = allowed;
   RequestBudget unlimited;
-  bool complete = remove_rows(key, sweep, all, left, unlimited);
+  bool complete = remove_rows(key, sweep, step, left, unlimited);
   left_ -= std::min(left_, allowed - left);
   // Elements can arrive behind the position of the pass.
-  if (complete && all) complete = live_collections(table_, key).empty();
-  if (complete) clear_expiry_row(key, all);
-  replica_.cut_if_large();
+  if (complete && step.all) complete = live_collections(table_, key).empty();
+  if (complete) clear_expiry_row(key, step.all);
 
-  const bool repeats = complete && !all && sweep.began_in_sync;
+  const bool repeats = complete && !step.all && sweep.began_in_sync;
   if (complete && !repeats) {
     forget(key);
     return true;
   }
-  if (repeats && has_seal(times)) sweep.kept = times;
+  if (repeats && has_seal(step.times)) sweep.kept = step.times;
   sweep.waits_for_sync = repeats;
-  sweep.urgent = !all;
+  sweep.urgent = !step.all;
   if (known == sweeps_.end()) sweeps_.emplace(key, std::move(fresh));
-  schedule(key, all ? kSweepGrace : repeats ? kSyncPollInterval : 0);
+  schedule(key, step.all ? kSweepGrace : repeats ? kSyncPollInterval : 0);
   return complete;
 }
 
-bool Reclaimer::remove_rows(const std::string& key, Sweep& sweep, bool all, std::size_t& left,
-                            RequestBudget& budget) {
-  std::vector<Moment> times = sweep.times;
-  times.insert(times.end(), sweep.kept.begin(), sweep.kept.end());
+bool Reclaimer::remove_rows(const std::string& key, Sweep& sweep, const Step& step,
+                            std::size_t& left, RequestBudget& budget) {
+  Step all_times = step;
+  std::vector<Moment>& times = all_times.times;
+  if (!step.all) times.insert(times.end(), sweep.kept.begin(), sweep.kept.end());
   const bool expiry = std::ranges::none_of(times, is_deletion);
-  const auto remove = [&](const std::string& name, bool is_key) {
-    const std::optional<Cell> cell = replica_.load(name);
-    if (!cell || !cell->live() || !budget.write(name.size())) return;
-    if (all) {
+  std::optional<ExpiryMark> mark = tentative_mark(key, all_times);
+  // If the renewal of an awaited key has expired too, its writer must not restore the hidden rows.
+  const bool marks_again = mark && step.all && replica_.marks().awaited().contains(key);
+  bool has_marked = false;
+  // Each step ends with a mark on the key's own row. `part`: that row's turn has come.
+  const auto remove = [&](const std::string& name, bool is_key, bool part) {
+    const Cell cell = replica_.load(name).value_or(Cell());
+    CellPart removed;
+    if (part) removed = step.all ? visible_part(cell) : sealed_part(times, cell, is_key);
+    const bool needs_mark = (is_key && has_marked) || (marks_again && cell.marked);
+    if ((removed.empty() && !needs_mark) || !budget.write(name.size())) return;
+    if (mark) {
+      has_marked = true;
+      mark->unanswered = is_key;
+      replica_.expire_part(name, cell, removed, mark);
+    } else if (step.all) {
       replica_.end(name);
     } else {
-      replica_.remove_part(name, *cell, sealed_part(times, *cell, is_key), expiry);
+      replica_.remove_part(name, cell, removed, expiry);
     }
   };
-  for (const std::string& collection : live_collections(table_, key)) {
+  for (const std::string& collection :
+       marks_again ? possible_collections(table_, key) : live_collections(table_, key)) {
     const std::string end = end_of_collection(collection);
     if (end <= sweep.resume_at) continue;
-    if (!prepare_scan(Space::kCell, left)) {
-      sweep.resume_at = std::max(collection, sweep.resume_at);
+    bool more = !prepare_scan(Space::kCell, left);
+    sweep.resume_at = std::max(collection, sweep.resume_at);
+    std::vector<std::string> names;
+    const auto visit = [&](ByteView name, ByteView bytes) {
+      more = left == 0 || !budget.hold(kElementCost + name.size());
+      if (more) {
+        sweep.resume_at = name;
+        return false;
+      }
+      left -= std::min(left, 1 + (name.size() + bytes.size()) / data::kChunkRowBytes);
+      if (!is_tombstone(bytes) || (marks_again && is_marked(bytes))) names.emplace_back(name);
+      return true;
+    };
+    if (!more) table_.scan(Space::kCell, std::string(sweep.resume_at), end, visit);
+    for (const std::string& name : names) remove(name, false, true);
+    if (more || budget.exceeded()) {
+      remove(key, true, false);
       return false;
     }
-    std::vector<std::string> names;
-    bool more = false;
-    table_.scan(Space::kCell, std::max(collection, sweep.resume_at), end,
-                [&](ByteView name, ByteView bytes) {
-                  more = left == 0 || !budget.hold(kElementCost + name.size());
-                  if (more) {
-                    sweep.resume_at = name;
-                    return false;
-                  }
-                  left -= std::min(left, 1 + (name.size() + bytes.size()) / data::kChunkRowBytes);
-                  if (!is_tombstone(bytes)) names.emplace_back(name);
-                  return true;
-                });
-    for (const std::string& name : names) remove(name, false);
-    if (more || budget.exceeded()) return false;
   }
   sweep.resume_at.clear();
   left -= std::min<std::size_t>(left, 1);
-  remove(key, true);
+  remove(key, true, true);
   return !budget.exceeded();
 }
 

@@ -4,10 +4,13 @@
 // removes the rows over as many event-loop iterations as it needs, and the expiry row last. Sweeps
 // start at these times:
 //
-//   an expired key    when every member's earlier writes are here, so that a later TTL can save it
-//   a sealed key      earlier, if writes survive the seal and must become visible
+//   an expired key    when the caller's horizon passes its deadline (ap/engine/expiry_horizon.h)
+//   a sealed key      after a pause, or at once if writes survive the seal and must become visible
 //   a deleted key     at once on the node that deleted it; elsewhere if that node makes no progress
 //   any of them       when a client writes to the key
+//
+// Invariant: an expiry writes tombstones only if no renewal can be missing here, or if a client
+// replaces the key. Otherwise it is tentative (ap/replica/expiry_mark.h), from cluster version 4.
 //
 // All state here is in memory. The expiry rows are enough to resume after a restart.
 #pragma once
@@ -21,6 +24,7 @@
 #include <utility>
 #include <vector>
 
+#include "ap/engine/mark_resolver.h"
 #include "ap/replica/replica.h"
 #include "datatypes/request_budget.h"
 
@@ -31,7 +35,8 @@ class Reclaimer {
   // An iteration visits about this many rows in the background, which takes a few milliseconds.
   static constexpr std::size_t kRowsPerIteration = 512;
 
-  Reclaimer(Replica& replica, const Table& table) : replica_(replica), table_(table) {}
+  Reclaimer(Replica& replica, const Table& table, MarkResolver& marks)
+      : replica_(replica), table_(table), marks_(marks) {}
 
   // `paused`: the disk is behind, so only small keys are swept, and only for a client's write.
   void begin_turn(bool paused) { left_ = paused ? 0 : kRowsPerIteration; }
@@ -40,6 +45,8 @@ class Reclaimer {
   bool prepare_expiry_scan() { return prepare_scan(Space::kOrder, left_); }
   // Sweeps the keys whose deadline is not later than `upto`.
   void expire(Micros upto);
+  // See MarkResolver::finalize_stable().
+  void finalize(Micros delay) { marks_.finalize_stable(delay, left_); }
   // Continues the sweeps of sealed and deleted keys.
   void advance();
   // Finds the deleted keys whose sweep a restart has interrupted.
@@ -47,13 +54,16 @@ class Reclaimer {
   // A local client has deleted `key`.
   void deleted(const std::string& key);
 
-  // False means that no key needs a sweep before a write.
+  // False means that no key is hidden or marked.
   bool may_have_work() const;
-  // Continues the sweep that must precede a write to `key`. Returns true if none is left.
+  // Continues the sweep of a large key that must precede a write. Returns true if none is left.
   bool prepare_write(const std::string& key);
-  // Applies the seals that hide `key` in one step, unless that exceeds `budget`. It may be part of
-  // a trial run.
-  void finish(const std::string& key, RequestBudget& budget);
+  // Whether a write must first change what is left of the key. `replaces`: it deletes or overwrites
+  // the whole key.
+  bool has_remains(const std::string& key, bool replaces);
+  // Removes what is left of an expired, deleted or emptied key in one step, unless a large key
+  // exceeds `budget`. It may be part of a trial run. Returns whether anything was left.
+  bool finish(const std::string& key, bool replaces, RequestBudget& budget);
 
   // The deleted keys that still have rows.
   std::uint64_t deleted_keys() const;
@@ -75,20 +85,33 @@ class Reclaimer {
     Micros due = 0;      // monotonic time
   };
 
+  // What one step of a sweep does.
+  struct Step {
+    std::vector<Moment> times;
+    bool all = false;                // the key has expired without a seal
+    bool replaces = false;           // the removal is final
+    RequestBudget* whole = nullptr;  // if set, the step completes the pass within this budget
+  };
+
   Sweep& schedule(const std::string& key, Micros delay);
   void forget(const std::string& key);
   void take_notices();
   bool prepare_scan(Space space, std::size_t& left) const;
   bool is_synced(const Sweep& sweep) const;
+  bool is_small(const std::string& key) const;
+  bool has_only_ttl(const std::string& key) const;
+  std::optional<Step> step_before_write(const std::string& key);
+  std::optional<ExpiryMark> tentative_mark(const std::string& key, const Step& step) const;
   void run(const std::string& key);
-  // These return true when the pass is complete. `all`: the key has expired without a seal.
-  bool step(const std::string& key, const std::vector<Moment>& times, bool all);
-  bool remove_rows(const std::string& key, Sweep& sweep, bool all, std::size_t& left,
+  // These return true when the pass is complete.
+  bool take_step(const std::string& key, const Step& step);
+  bool remove_rows(const std::string& key, Sweep& sweep, const Step& step, std::size_t& left,
                    RequestBudget& budget);
   void clear_expiry_row(const std::string& key, bool all);
 
   Replica& replica_;
   const Table& table_;
+  MarkResolver& marks_;
   std::size_t left_ = kRowsPerIteration;
   std::map<std::string, Sweep> sweeps_;
   std::set<std::pair<Micros, std::string>> queue_;  // each sweep, by its due time

@@ -6,10 +6,22 @@
 
 namespace capstan::ap {
 
+// A key that only looks empty keeps its deadline for the contents that are on their way.
+void ReplicaData::erase(const std::string& name) {
+  const auto& awaited = replica_.marks().awaited();
+  if (!awaited.empty() && is_expiry(name) && awaited.contains(name.substr(expiry_set().size())) &&
+      !replica_.in_trial()) {
+    return;
+  }
+  wrote(replica_.write(name, std::nullopt));
+}
+
 void ReplicaData::give(const std::string& key, std::int64_t ms, std::int64_t lease) {
   const std::optional<Cell> cell = replica_.load(key);
   const std::string row = expiry_name(key);
   Moment moment{ms, lease, content_of(cell)};
+  moment.continues = replica_.marks().awaited().contains(key);
+  if (moment.continues) moment.content = timed_content(cell, replica_.load(row).value_or(Cell()));
   if (lease == 0 && !is_element(key) && replica_.cluster_version() >= ClusterVersion::k2) {
     if (!moment.content || cell->counter.live()) {
       moment.seen.emplace(replica_.shown());

@@ -39,14 +39,15 @@ class ReplicaData final : public EngineStore {
   void add(const std::string& name, std::int64_t by) override { wrote(replica_.add(name, by)); }
   bool is_integer_counter(const std::string& name) const override {
     const std::optional<Cell> cell = replica_.load(name);
-    return cell && cell->counter.live() && cell->counter.kind() == CounterKind::kInteger;
+    const Counter counter = cell ? cell->visible_counter() : Counter();
+    return counter.live() && counter.kind() == CounterKind::kInteger;
   }
   bool merges_floats() const override { return replica_.cluster_version() >= ClusterVersion::k2; }
   void add_up_to(const std::string& name, const std::string& sum, CounterKind kind) override {
     wrote(replica_.add_up_to(name, sum, kind));
   }
   void keep(const std::string& name) override { add(name, 0); }
-  void erase(const std::string& name) override { wrote(replica_.write(name, std::nullopt)); }
+  void erase(const std::string& name) override;
   void scan(const std::string& from, const std::string& to, const Visitor& visit) const override {
     table_.scan_live_cells(from, to, is_tombstone, [&](ByteView name, ByteView bytes) {
       return visit(name, text_of(decode_cell(bytes), name));
@@ -106,7 +107,7 @@ class ReplicaData final : public EngineStore {
   // With the lease that the key hangs on, if it does.
   std::optional<Moment> given_moment(const std::string& key) const {
     const std::optional<Cell> row = replica_.load(expiry_name(key));
-    return row ? latest_moment(*row, content_of(replica_.load(key))) : std::nullopt;
+    return row ? latest_moment(*row, timed_content(replica_.load(key), *row)) : std::nullopt;
   }
   void give(const std::string& key, std::int64_t ms, std::int64_t lease);
 

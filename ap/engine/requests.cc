@@ -118,8 +118,10 @@ Executed Requests::run(const RequestBody& body) {
 bool Requests::prepare(const RequestBody& body) {
   bool ready = true;
   const auto prepare_key = [&](const std::string& key) { ready &= reclaimer_.prepare_write(key); };
-  if (const auto* put = std::get_if<PutRequest>(&body)) prepare_key(put->key);
-  if (const auto* txn = std::get_if<TxnRequest>(&body)) each_written_key(*txn, prepare_key);
+  const auto* put = std::get_if<PutRequest>(&body);
+  const auto* txn = std::get_if<TxnRequest>(&body);
+  if (put != nullptr && !refuse(*put)) prepare_key(put->key);
+  if (txn != nullptr && !refuse(*txn)) each_written_key(*txn, prepare_key);
   return ready;
 }
 
@@ -171,7 +173,8 @@ void Requests::forget_lasting() {
               });
   std::size_t left = data::kRowsAtOnce;
   for (const std::string& row : rows) {
-    if (reclaimer_.is_scheduled(row.substr(expiry_set().size()))) continue;
+    const std::string key = row.substr(expiry_set().size());
+    if (reclaimer_.is_scheduled(key) || replica_.marks().awaited().contains(key)) continue;
     const std::optional<data::Removal> removal = data::removal_of(row);
     if (!removal || forget_beaten(*removal, row, left)) replica_.write(row, std::nullopt);
   }
@@ -286,8 +289,8 @@ PutResult Requests::put(const PutRequest& request, std::string value, Executed& 
   PutResult out;
   ReplicaData store(replica_, table_, done);
   std::optional<Moment> moment;
+  if (reclaimer_.may_have_work()) reclaimer_.finish(request.key, true, budget_);
   if (replica_.moments().any()) {
-    if (reclaimer_.may_have_work()) reclaimer_.finish(request.key, budget_);
     if (has_ended(request.key)) {
       run_within(budget_, store, [&](DataStore& rows) { data::end_key(rows, request.key); });
     } else if (request.ignore_lease) {
@@ -339,9 +342,18 @@ DeleteRangeResult Requests::erase(const DeleteRangeRequest& request, Executed& d
 
 DataResult Requests::run_command(const DataCommand& command, const DataRequest& request,
                                  Executed& done) {
-  if (command.kind != DataCommand::Kind::kReads && reclaimer_.may_have_work()) {
-    command.each_key(request.args,
-                     [&](const std::string& key) { reclaimer_.finish(key, budget_); });
+  if (command.kind != DataCommand::Kind::kReads &&
+      (replica_.moments().any() || reclaimer_.may_have_work())) {
+    command.each_key(request.args, [&](const std::string& key) {
+      const auto index = static_cast<std::size_t>(&key - request.args.data());
+      const bool replaces = replaces_key(command, request.args, index);
+      // A delete of an expired key is a write, because it defeats a concurrent renewal.
+      if (reclaimer_.finish(key, replaces, budget_) && replaces &&
+          command.kind == DataCommand::Kind::kRemoves) {
+        done.last = {replica_.actor(), replica_.vector().of(replica_.actor())};
+        done.wrote = true;
+      }
+    });
   }
   DataResult result = run_deferring_expiry(replica_, table_, request, budget_, done);
   budget_.hold(result_bytes(result));

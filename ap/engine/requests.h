@@ -36,8 +36,8 @@ class Requests {
   // `backlog_bytes` of earlier writes are waiting for the disk.
   void begin_turn(std::size_t backlog_bytes);
 
-  // Continues to remove the expired or deleted keys that a write names. Returns false while the
-  // write must wait for that.
+  // Continues to remove the large expired or deleted keys that a write names. Returns false while
+  // the write must wait for that. Smaller keys are removed by execute(), after its last check.
   bool prepare(const RequestBody& body);
 
   // How a request must run in the current state.
@@ -48,7 +48,8 @@ class Requests {
     bool is_short = false;  // it touches a few rows and scans none, so it needs no job
   };
   Plan plan(const RequestBody& body) const;
-  // Range, Put, DeleteRange or Txn. A request that exceeds the limits changes nothing.
+  // Range, Put, DeleteRange or Txn. A write that can still be refused after its first effect runs
+  // as a trial, and then runs for real only if that has written data. A refusal changes nothing.
   Executed execute(const RequestBody& body, Plan plan);
   // For ap/engine/batch_run.h. These return false, and do not run the command, if it needs a wait,
   // a trial or an error reply.
@@ -66,7 +67,9 @@ class Requests {
   bool drops_collection(const DataCommand& command, const DataRequest& request) const;
   bool holds_collection(const std::string& key) const;
   bool is_busy() const;
-  bool is_swept(const std::string& key);
+  bool has_remains(const TxnRequest& txn) const;
+  bool has_remains(const DataCommand& command, const DataRequest& request) const;
+  bool has_remains(const std::string& put_key) const;
   void end_write();
 
   // What cannot mean anything here; nullopt: may be carried out.

@@ -1,11 +1,13 @@
 // Keeps AP requests within their budget. A write that might exceed it runs as a trial first. So
-// does a transaction of several commands, because AP mode may refuse one of them.
+// does a transaction of several commands, because AP mode may refuse one of them, and a command
+// that must first remove what is left of its key.
 #include <algorithm>
 #include <iterator>
 #include <optional>
 #include <string_view>
 #include <utility>
 
+#include "ap/engine/deferred_expiry.h"
 #include "ap/engine/replica_data.h"
 #include "ap/engine/requests.h"
 #include "ap/wire/mutants.h"
@@ -91,8 +93,10 @@ Requests::Plan Requests::plan(const RequestBody& body) const {
     const bool amplifies =
         put != nullptr ? put->prev_kv || put->ignore_value : request_bytes(body) > 0;
     plan.busy = amplifies && is_busy();
-    plan.trial = !plan.cheap || plan.busy || (put != nullptr && drops_collection(put->key, true)) ||
-                 (txn != nullptr && (has_several_commands(*txn) || drops_collection(*txn)));
+    plan.trial = !plan.cheap || plan.busy ||
+                 (put != nullptr && (drops_collection(put->key, true) || has_remains(put->key))) ||
+                 (txn != nullptr &&
+                  (has_several_commands(*txn) || drops_collection(*txn) || has_remains(*txn)));
   }
   // A cheap range has a single key.
   plan.is_short = plan.cheap && !plan.trial &&
@@ -130,6 +134,7 @@ Executed Requests::execute(const RequestBody& body, Plan plan) {
     }
     const std::size_t proportionate = kAmplificationMax * request_bytes(body) + kSmallWriteBytes;
     if (plan.busy && budget_.written() + budget_.held() > proportionate) return refused_as_busy();
+    if (!trial.wrote) return trial;
   }
   budget_ = RequestBudget();
   Executed done = run(body);
@@ -196,6 +201,30 @@ bool Requests::drops_collection(const DataCommand& command, const DataRequest& r
   return drops;
 }
 
+bool Requests::has_remains(const std::string& put_key) const {
+  return reclaimer_.may_have_work() && reclaimer_.has_remains(put_key, true);
+}
+
+bool Requests::has_remains(const TxnRequest& txn) const {
+  return std::ranges::any_of(txn.success, [this](const RequestOp& op) {
+    if (const auto* nested = std::get_if<TxnRequest>(&op.op)) return has_remains(*nested);
+    if (const auto* put = std::get_if<PutRequest>(&op.op)) return has_remains(put->key);
+    const auto* data = std::get_if<DataRequest>(&op.op);
+    return data != nullptr && has_remains(*command_of(*data), *data);
+  });
+}
+
+bool Requests::has_remains(const DataCommand& command, const DataRequest& request) const {
+  if (!replica_.moments().any() && !reclaimer_.may_have_work()) return false;
+  if (command.kind == DataCommand::Kind::kReads) return false;
+  bool found = false;
+  command.each_key(request.args, [&](const std::string& key) {
+    const auto index = static_cast<std::size_t>(&key - request.args.data());
+    found = found || reclaimer_.has_remains(key, replaces_key(command, request.args, index));
+  });
+  return found;
+}
+
 bool Requests::is_busy() const {
   return backlog_bytes_ > kBusyBacklogBytes || table_.bytes() > kBusyMemtableBytes;
 }
@@ -207,10 +236,6 @@ void Requests::end_write() {
 
 // ---- Commands of a batch, which run only if they need no budget
 // ----------------------------------
-
-bool Requests::is_swept(const std::string& key) {
-  return !reclaimer_.may_have_work() || reclaimer_.prepare_write(key);
-}
 
 bool Requests::try_get(ByteView key, CommandBatch& results) {
   if (!is_surely_within(worst_case_get_cost(key), limits_)) return false;
@@ -231,7 +256,7 @@ bool Requests::try_get(ByteView key, CommandBatch& results) {
 bool Requests::try_put(ByteView key, ByteView value, Executed& done) {
   plain_put_.key = key;
   if (!is_surely_within(worst_case_put_cost(key, value, false), limits_) ||
-      !is_swept(plain_put_.key) || holds_collection(plain_put_.key)) {
+      has_remains(plain_put_.key) || holds_collection(plain_put_.key)) {
     return false;
   }
   budget_ = RequestBudget();
@@ -244,7 +269,8 @@ bool Requests::try_command(const DataCommand& command, const DataRequest& reques
                            CommandBatch& results) {
   if (!is_surely_within(worst_case_cost(request), limits_)) return false;
   const bool writes = command.kind != DataCommand::Kind::kReads;
-  if (writes && (is_busy() || !is_swept(request.args[1]) || drops_collection(command, request))) {
+  if (writes &&
+      (is_busy() || has_remains(command, request) || drops_collection(command, request))) {
     return false;
   }
   budget_ = writes ? RequestBudget() : RequestBudget(limits_);

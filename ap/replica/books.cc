@@ -4,6 +4,7 @@
 #include <array>
 #include <utility>
 
+#include "ap/replica/expiry_mark.h"
 #include "ap/wire/packed.h"
 #include "core/util/check.h"
 #include "core/util/coding.h"
@@ -228,11 +229,12 @@ WriteFate Books::of_content(ByteView key) {
 void Books::lost(const std::string& key, const Cell& loser, const Cell& winner) {
   // Both have removed a value that they had seen, and it is gone.
   if (of_content(key) == WriteFate::kMerged) return merged(loser.tag.dot);
+  if (has_hidden_register(loser)) return expired(loser.tag.dot);
   // A backdated delete removes only the write that it saw. It has done that, so it is not lost.
   if (loser.deletes && loser.tag.stamp.value % 2 == 1) return merged(loser.tag.dot);
   // Two deletes have the same effect, so neither is lost.
   if (loser.deletes && winner.deletes) return merged(loser.tag.dot);
-  Loss loss{key, loser, winner};
+  Loss loss{key, without_marks(loser), without_marks(winner)};
   // All rows of the initial snapshot share one dot. Each replica derives the same ID from the key.
   if (is_beginning(loser.tag.dot)) loss.loser.tag.dot.sequence = {2 + (xxh3(key) >> 12)};
   log_loss(loss);

@@ -5,7 +5,8 @@
 // losing cell of the initial snapshot has the sequence 2 + (XXH3-64 of its key >> 12).
 //
 //   cell     = u8 flags (1 no live data, 2 counter, 4 no register, 8 register is a tombstone beside
-//              another part, 16 siblings, 32 written once), [unless flag 4: u64 HLC, dot],
+//              another part, 16 siblings, 32 written once, 64 the siblings are the marks of
+//              ap/replica/expiry_mark.cc), [unless flag 4: u64 HLC, dot],
 //              [flag 2: counter], [flag 16: siblings], [unless flag 32: v create revision],
 //              v mod revision, [unless flag 32: v version], rest value
 //   conflict = u8 values retained, b key, b losing cell, b winning cell
@@ -18,6 +19,7 @@
 
 #include <algorithm>
 
+#include "ap/replica/expiry_mark.h"
 #include "ap/wire/field_buffer.h"
 #include "ap/wire/packed.h"
 #include "core/util/check.h"
@@ -36,6 +38,7 @@ constexpr std::uint8_t kNoRegister = 4;
 constexpr std::uint8_t kRegisterGone = 8;  // beside another part
 constexpr std::uint8_t kHasSiblings = 16;
 constexpr std::uint8_t kWrittenOnce = 32;  // its version is 1, and it was created by that
+constexpr std::uint8_t kMarked = 64;       // from cluster version 4
 constexpr std::uint8_t kOtherParts = kHasCounter | kHasSiblings;
 
 void put_tag(std::string& out, const LwwTag& tag) {
@@ -60,6 +63,7 @@ std::string base_of(const Cell& cell) {
 }
 
 std::string text_of(const Cell& cell, ByteView name) {
+  if (cell.marked) return text_of(without_marks(cell), name);
   if (cell.siblings.live())
     return *std::ranges::max(cell.siblings.all(), {}, &Sibling::value).value;
   if (!cell.counter.live()) return cell.value;
@@ -87,6 +91,7 @@ void put_cell(std::string& out, const Cell& cell) {
   }
   const bool once = cell.version == 1 && cell.create == cell.mod;
   if (once) flags |= kWrittenOnce;
+  if (cell.marked) flags |= kMarked;
   put_u8(out, flags);
   if (!(flags & kNoRegister)) put_tag(out, cell.tag);
   if (flags & kHasCounter) put_counter(out, cell.counter);
@@ -112,6 +117,8 @@ void read_cell(ByteView bytes, Cell& cell) {
   if (!(flags & kNoRegister)) cell.tag = read_tag(in);
   if (flags & kHasCounter) cell.counter = read_counter(in);
   if (flags & kHasSiblings) cell.siblings = read_siblings(in);
+  cell.marked = (flags & kMarked) != 0;
+  if (cell.marked) cell.hidden = hidden_counts(cell.siblings);
   const bool once = (flags & kWrittenOnce) != 0;
   if (!once) cell.create.value = in.varint();
   cell.mod.value = in.varint();
@@ -136,9 +143,15 @@ bool is_tombstone(ByteView encoded_cell) {
   return (static_cast<std::uint8_t>(encoded_cell.front()) & kNothingThere) != 0;
 }
 
+bool is_marked(ByteView encoded_cell) {
+  CAPSTAN_ASSERT(!encoded_cell.empty());
+  return (static_cast<std::uint8_t>(encoded_cell.front()) & kMarked) != 0;
+}
+
 Bucket bucket_of(ByteView key) { return bucket_of_hash(xxh3(key)); }
 
 Hash128 hash_of(ByteView key, const Cell& cell) {
+  if (cell.marked) return hash_of(key, without_marks(cell));
   thread_local std::string canonical;  // twice for each write on each node: its memory is kept
   canonical.clear();
   put_bytes(canonical, key);

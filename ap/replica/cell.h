@@ -38,6 +38,8 @@ void read_cell(ByteView bytes, Cell& cell);  // the same, into an empty cell
 std::optional<ByteView> register_value(ByteView bytes);
 // Only what a scan needs to decide whether to look further: nothing is there.
 bool is_tombstone(ByteView encoded_cell);
+// Whether the cell has a tentative expiry (ap/replica/expiry_mark.h).
+bool is_marked(ByteView encoded_cell);
 
 // Of a row that its group began with (ap/engine/beginning.h): all of them are one write of
 // nobody's.
@@ -53,7 +55,9 @@ inline Bucket bucket_of_hash(std::uint64_t xxh3_of_key) {
 // An estimate of the size of a cell in a slice.
 inline std::size_t bytes_of(const CellState& cell) {
   constexpr std::size_t kOverheadBytes = 16;
-  return cell.key.size() + cell.value.size() + cell.counter.bytes() + kOverheadBytes;
+  std::size_t bytes = cell.key.size() + cell.value.size() + cell.counter.bytes() + kOverheadBytes;
+  for (const Sibling& one : cell.siblings.all()) bytes += one.value ? one.value->size() : 0;
+  return bytes;
 }
 
 // Level 0: the wrapping sum of a hash of every live cell (key, stamp, dot, value). A sum, so that a

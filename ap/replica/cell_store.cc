@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "ap/replica/expiry_mark.h"
 #include "ap/replica/moment.h"
 #include "ap/replica/user_rows.h"
 #include "ap/wire/mutants.h"
@@ -36,6 +37,7 @@ void CellStore::restore(const SavedState& state) {
   if (state.tombstones == 0 && state.ahead.empty() && state.trimmed.covers(state.vector)) return;
   table_.scan(Space::kCell, {}, {}, [&](ByteView key, ByteView bytes) {
     const Cell cell = decode_cell(bytes);
+    if (cell.marked) marks_.changed(std::string(key), false, &cell);
     const bool gone = cell.has_gone();
     tombstones_ += cell.live() ? 0 : 1;
     cell.each_dot([&](const Dot& dot) {
@@ -51,7 +53,7 @@ void CellStore::save(SavedState& state) const {
   state.keys = keys_;
   // A live cell can hold the tombstone of a restored slot (ap/replica/rebuild.h).
   const bool has_uncovered = index_.count_missing(state.vector, 0) > 0;
-  state.tombstones = std::max<std::uint64_t>(tombstones_, has_uncovered ? 1 : 0);
+  state.tombstones = std::max<std::uint64_t>(tombstones_, has_uncovered || marks_.any() ? 1 : 0);
   std::ranges::transform(bucket_digests_, state.digests.begin(), &Digest::sum);
 }
 
@@ -78,6 +80,10 @@ void CellStore::give_back(ByteView key, Cell&& cell) const {
 
 void CellStore::store(Bucket bucket, const std::string& key, Cell&& cell,
                       const std::optional<Cell>& old, Cause cause) {
+  const bool was_marked = old && old->marked;
+  if (was_marked || cell.marked || (!cell.siblings.empty() && takes_marks(key))) {
+    apply_marks(cell, old ? &*old : nullptr);
+  }
   revision_ = next(revision_);
   cell.mod = revision_;
   const bool was_live = old && old->live();
@@ -92,6 +98,7 @@ void CellStore::store(Bucket bucket, const std::string& key, Cell&& cell,
   encoded_.clear();
   put_cell(encoded_, cell);
   table_.put(Space::kCell, key, encoded_);
+  if (cell.marked || marks_.any()) marks_.changed(key, was_marked, &cell);
   if (encoded_.capacity() > kKeptBufferBytesMax) std::string().swap(encoded_);
 }
 
@@ -104,6 +111,7 @@ void CellStore::erase(Bucket bucket, const std::string& key, const Cell& old, Ca
   if (old.live()) revision_ = next(revision_);
   derive(bucket, key, &old, nullptr, cause);
   table_.erase(Space::kCell, key);
+  if (marks_.any()) marks_.changed(key, old.marked, nullptr);
 }
 
 void CellStore::derive(Bucket bucket, const std::string& key, const Cell* was, const Cell* is,
@@ -178,6 +186,9 @@ void CellStore::notify(const std::string& key, const Cell* was, const Cell* is, 
     if (!latest.open() || (was != nullptr && latest_moment(*was)->ms == ms)) return;
     return key_events_.given_moment(ByteView(key).substr(expiry_set().size()), ms >= kNever);
   }
+  const bool only_marks_differ = was != nullptr && is != nullptr && (was->marked || is->marked) &&
+                                 hash_of(key, *was) == hash_of(key, *is);
+  if (only_marks_differ) return;
   How how = cause == Cause::kExpiry ? How::kEnded : How::kErased;
   if (is != nullptr) {
     const bool new_register = is->has_register() && (was == nullptr || was->tag.dot != is->tag.dot);
@@ -267,6 +278,10 @@ Stamp CellStore::collect_cell(Bucket bucket, const Dot& dot, const std::string& 
                               const VersionVector& stable) {
   const std::optional<Cell> cell = load(key);
   if (!cell) return {};
+  if (cell->marked) {
+    if (cell->siblings.find(dot) != nullptr) marks_.stabilized(key);
+    return {};
+  }
   bool all_stable = true, has_dot = false;
   cell->each_dot([&](const Dot& one) {
     all_stable = all_stable && stable.covers(one);

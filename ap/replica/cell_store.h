@@ -20,6 +20,7 @@
 #include "ap/replica/change_index.h"
 #include "ap/replica/journal.h"
 #include "ap/replica/key_listing.h"
+#include "ap/replica/mark_index.h"
 #include "ap/replica/saved_state.h"
 #include "datatypes/expiry.h"
 #include "datatypes/index_batch.h"
@@ -32,7 +33,12 @@ class CellStore {
   enum class Cause : std::uint8_t { kWrite, kExpiry, kSnapshot };
 
   CellStore(Table& table, Journal& journal)
-      : table_(table), journal_(journal), books_(table), expiries_(table), snapshots_(table) {}
+      : table_(table),
+        journal_(journal),
+        books_(table),
+        expiries_(table),
+        marks_(table),
+        snapshots_(table) {}
   void restore(const SavedState& state);
   void save(SavedState& state) const;
 
@@ -85,6 +91,8 @@ class CellStore {
   const Books& books() const { return books_; }
   Moments& expiries() { return expiries_; }
   const Moments& expiries() const { return expiries_; }
+  MarkIndex& marks() { return marks_; }
+  const MarkIndex& marks() const { return marks_; }
   KeyEvents& key_events() { return key_events_; }
 
  private:
@@ -108,6 +116,7 @@ class CellStore {
   std::uint64_t user_changes_ = 0;
   Books books_;
   Moments expiries_;
+  MarkIndex marks_;
   CellSnapshots snapshots_;
   bool expiries_before_trial_ = false;
   KeyEvents key_events_;

@@ -34,7 +34,7 @@ void ExpirySealer::before_merge(const Delta& delta) {
   Arrivals arrivals;
   for (const Update& update : delta.updates) {
     if (!is_expiry(update.key)) {
-      if (!due || (!is_element(update.key) && update.counter.empty())) continue;
+      if (!due || update.beside || (!is_element(update.key) && update.counter.empty())) continue;
       Arrival& arrival = arrivals[key_of_row(update.key)];
       if (update.counts ? update.counter.live() && !update.ends : !update.deletes) {
         arrival.added_ms = update.stamp.wall() / kMillisecond;
@@ -72,7 +72,9 @@ void ExpirySealer::before_merge(const std::vector<SyncSlice>& parts) {
         arrival.times = moments_of(cell.siblings);
       } else if (due && (is_element(cell.key) || !cell.counter.empty())) {
         Arrival& arrival = arrivals[key_of_row(cell.key)];
-        if (cell.counter.live() || (cell.dot && !cell.deletes)) arrival.added_ms = kNever;
+        Counter visible = cell.counter;
+        if (takes_marks(cell.key)) visible.merge(hidden_counts(cell.siblings));
+        if (visible.live() || (cell.dot && !cell.deletes)) arrival.added_ms = kNever;
       }
     }
   }
@@ -81,7 +83,8 @@ void ExpirySealer::before_merge(const std::vector<SyncSlice>& parts) {
 
 void ExpirySealer::prepare(const std::string& key, const Arrival& arrival,
                            const VersionVector& sender, bool is_sync) {
-  if (!is_sealable(key)) return;
+  // A seal would replace the renewal, and its writer would keep the contents without a deadline.
+  if (!is_sealable(key) || cells_.marks().awaited().contains(key)) return;
   const std::optional<Moment> incoming = latest_expiry(arrival.times);
   const bool can_seal = options_.cluster_version() >= ClusterVersion::k2;
   const std::vector<Moment> times = applicable_moments(cells_.table(), key);

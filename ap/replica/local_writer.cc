@@ -73,6 +73,7 @@ Dot LocalWriter::write(const std::string& key, std::optional<std::string>&& valu
   if (old && old->has_register()) {
     // The clock has observed all that was applied. Only a correction lowers a timestamp.
     CAPSTAN_ASSERT(cell.tag > old->tag || (how.stamp && provisional_.dots().covers(old->tag.dot)));
+    if (has_hidden_register(*old)) cells_.books().expired(old->tag.dot);
     cells_.books().superseded(old->tag.dot);
   } else if (const auto collected = cells_.books().revived(key)) {
     cells_.books().superseded(collected->dot);
@@ -198,7 +199,7 @@ Dot LocalWriter::add_up_to(const std::string& key, const std::string& sum, Count
   const std::optional<Amount> target =
       kind == CounterKind::kScore ? data::exact_value(sum, kind) : Amount::parse(sum);
   if (!base || !target) return write(key, sum, {});
-  return add(key, *target - *base - cell.counter.value(), kind);
+  return add(key, *target - *base - cell.visible_counter().value(), kind);
 }
 
 void LocalWriter::discard_additions(const std::string& key, const Dot& winner) {
@@ -270,14 +271,27 @@ Dot LocalWriter::expire(const std::string& key) {
   return write(key, std::nullopt, how);
 }
 
-void LocalWriter::expire_before(const std::string& key, const Dot& since) {
-  const auto is_old = [&](const Dot& dot) {
-    return dot.actor.node != since.actor.node || dot < since;
-  };
+void LocalWriter::hide_part(const std::string& key, const Cell& cell, const CellPart& part,
+                            ExpiryMark mark) {
+  if (trial_ != nullptr) return remove_part(key, cell, part, true);
+  assign(key, written_mark(cell, extended_mark(cell, part, std::move(mark))), true);
+}
+
+std::size_t LocalWriter::answer_marks(const std::string& key) {
   const Cell cell = cells_.load(key).value_or(Cell());
-  CellPart old{cell.has_register() && !cell.deletes && is_old(cell.tag.dot), cell.counter};
-  old.counter.drop([&](const CounterSlot& slot) { return !slot.live() || !is_old(slot.dot()); });
-  remove_part(key, cell, old, true);
+  std::optional<std::string> answer = written_mark(cell, combined_mark(cell));
+  const std::size_t bytes = answer ? answer->size() : 0;
+  assign(key, std::move(answer));
+  return bytes;
+}
+
+// Readers see no change, so a trial has nothing to do.
+void LocalWriter::finalize_marks(const std::string& key) {
+  const std::optional<Cell> cell = cells_.load(key);
+  if (trial_ != nullptr || !cell || !cell->marked) return;
+  ExpiryMark mark = combined_mark(*cell);
+  remove_part(key, *cell, {bool(mark.hides), std::move(mark.counts)}, true);
+  assign(key, std::nullopt, true);
 }
 
 void LocalWriter::remove_part(const std::string& key, const Cell& cell, const CellPart& part,

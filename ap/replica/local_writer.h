@@ -13,6 +13,7 @@
 
 #include "ap/replica/causal_state.h"
 #include "ap/replica/cell_store.h"
+#include "ap/replica/expiry_mark.h"
 #include "ap/replica/exposed_writes.h"
 #include "ap/replica/peer_table.h"
 #include "ap/replica/pusher.h"
@@ -57,8 +58,11 @@ class LocalWriter {
   // Transfers a TTL, which applies to one version of a register (ap/replica/moment.h).
   void move_expiry(const std::string& key, const Dot& from, const Dot& to);
   Dot expire(const std::string& key);
-  void expire_before(const std::string& key, const Dot& since);
   void remove_part(const std::string& key, const Cell& cell, const CellPart& part, bool expiry);
+  void hide_part(const std::string& key, const Cell& cell, const CellPart& part, ExpiryMark mark);
+  std::size_t answer_marks(const std::string& key);
+  void finalize_marks(const std::string& key);
+  bool in_trial() const { return trial_ != nullptr; }
   // A real write cannot be undone, because it enters the ledger, the change index and the batch.
   void run_trial(RequestBudget& budget, const std::function<void()>& request);
 

@@ -4,7 +4,8 @@
 //   expiry   = i64 wall milliseconds, i64 lease (or 0), [dot of its register, or scope], stored as
 //              a sibling; a suspended TTL has the time 2^52 + 1,
 //              and its deadline in place of the lease
-//   scope    = (from cluster version 2) u64 0, u8 flags (1 sealed, 2 deleted, 4, 8, 16, 32),
+//   scope    = (from cluster version 2) u64 0, u8 flags (1 sealed, 2 deleted, 4, 8, 16, 32, and
+//              from cluster version 4: 64 it continues a renewal that overrules an expiry),
 //              [flag 4: dot of its register], [flag 8: dot of the register that first had the TTL],
 //              [flag 16: vector of the writes seen, with the latest actor of each node],
 //              [flag 32: counter of the key, as seen]
@@ -21,6 +22,7 @@
 #include <utility>
 #include <vector>
 
+#include "ap/replica/expiry_mark.h"
 #include "ap/wire/packed.h"
 #include "core/util/coding.h"
 #include "datatypes/element.h"
@@ -35,6 +37,7 @@ constexpr std::uint8_t kMomentContent = 4;
 constexpr std::uint8_t kMomentOrigin = 8;
 constexpr std::uint8_t kMomentSeen = 16;
 constexpr std::uint8_t kMomentTotals = 32;
+constexpr std::uint8_t kMomentContinues = 64;
 
 constexpr std::size_t kSearchedCellsMax = 256;  // tombstones included
 
@@ -66,13 +69,14 @@ std::string encode_moment(const Moment& moment) {
   std::string out;
   put_u64(out, static_cast<std::uint64_t>(moment.ms));
   put_u64(out, static_cast<std::uint64_t>(moment.lease));
-  const bool extended = moment.origin || moment.seen;
+  const bool extended = moment.origin || moment.seen || moment.continues;
   if (extended) {
     put_u64(out, 0);  // no dot starts with node 0
     put_u8(out, static_cast<std::uint8_t>(
                     static_cast<std::uint8_t>(moment.state) |
                     (moment.content ? kMomentContent : 0) | (moment.origin ? kMomentOrigin : 0) |
-                    (moment.seen ? kMomentSeen : 0) | (moment.totals.empty() ? 0 : kMomentTotals)));
+                    (moment.seen ? kMomentSeen : 0) | (moment.totals.empty() ? 0 : kMomentTotals) |
+                    (moment.continues ? kMomentContinues : 0)));
   }
   if (moment.content) put_dot(out, moment.content);
   if (moment.origin) put_dot(out, moment.origin);
@@ -94,6 +98,7 @@ Moment decode_moment(ByteView bytes) {
   }
   moment.state =
       std::min(static_cast<Moment::State>(flags & kMomentState), Moment::State::kDeleted);
+  moment.continues = (flags & kMomentContinues) != 0;
   if ((flags & kMomentContent) != 0) moment.content = read_dot(in);
   if ((flags & kMomentOrigin) != 0) moment.origin = read_dot(in);
   if ((flags & kMomentSeen) != 0) moment.seen.emplace(read_vector(in));
@@ -109,18 +114,31 @@ std::vector<Moment> moments_of(const Siblings& siblings) {
   return all;
 }
 
+Dot timed_content(const std::optional<Cell>& cell, const Cell& expiry_row) {
+  if (!cell || !cell->marked || !cell->deletes) return content_of(cell);
+  const std::optional<ExpiryMark> mark = overruled_mark(expiry_row, *cell);
+  const auto keeps_register = [&](const Renewal& one) {
+    return one.time.content == cell->tag.dot && one.overrules(*mark);
+  };
+  const bool is_kept = mark && std::ranges::any_of(renewals_of(expiry_row, *cell), keeps_register);
+  return is_kept ? cell->tag.dot : Dot();
+}
+
 std::vector<Moment> applicable_moments(const Table& table, const std::string& key) {
   const std::optional<Cell> row = stored_cell(table, expiry_name(key));
   if (!row || !row->live()) return {};
-  return applicable_expiries(moments_of(row->siblings), content_of(stored_cell(table, key)));
+  return applicable_expiries(moments_of(row->siblings),
+                             timed_content(stored_cell(table, key), *row));
 }
 
 bool has_writes_outside(const Table& table, const std::string& key, const ExpiryContext& seen) {
   return may_have_cell(table, key, [&](const Cell& cell, bool is_key) {
     if (!is_key && cell.has_register() && !cell.deletes && !seen.covers(cell.tag.dot)) return true;
-    return std::ranges::any_of(cell.counter.slots(), [&](const CounterSlot& slot) {
-      return slot.live() && !seen.covers(slot.dot());
-    });
+    const auto is_outside = [&](const Dot& dot) { return !seen.covers(dot); };
+    const Counter counter = visible_part(cell).counter;
+    // The answer of a renewal counts as a write of the contents that it has kept.
+    return std::ranges::any_of(counter.slots(), is_outside, &CounterSlot::dot) ||
+           std::ranges::any_of(cell.siblings.all(), is_outside, &Sibling::dot);
   });
 }
 
@@ -130,17 +148,22 @@ bool has_survivors(const Table& table, const std::string& key, const std::vector
   });
 }
 
-std::vector<std::string> live_collections(const Table& table, const std::string& key) {
-  std::vector<std::string> names;
-  // The count leaves out the collections of leases, whose keys are elements.
-  if (!is_element(key) && collections(table) == 0) return names;
+std::vector<std::string> possible_collections(const Table& table, const std::string& key) {
   const std::optional<Cell> row = stored_cell(table, generation_name(key));
   const std::uint64_t generation = row && row->live() ? std::stoull(row->value) : 0;
+  std::vector<std::string> names;
   for (const DataType type : kTypesWithoutStreams) {
-    std::string name = collection_name(key, type, generation);
-    if (tally_of(table, name) > 0) names.push_back(std::move(name));
+    names.push_back(collection_name(key, type, generation));
   }
   std::ranges::sort(names);
+  return names;
+}
+
+std::vector<std::string> live_collections(const Table& table, const std::string& key) {
+  // The count leaves out the collections of leases, whose keys are elements.
+  if (!is_element(key) && collections(table) == 0) return {};
+  std::vector<std::string> names = possible_collections(table, key);
+  std::erase_if(names, [&](const std::string& name) { return tally_of(table, name) == 0; });
   return names;
 }
 

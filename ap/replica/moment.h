@@ -24,6 +24,9 @@ inline Dot content_of(const std::optional<Cell>& cell) {
   return cell && cell->has_register() && !cell->deletes ? cell->tag.dot : Dot{};
 }
 
+// The same, but also a register that an expiry hides until a peer has sent it again.
+Dot timed_content(const std::optional<Cell>& cell, const Cell& expiry_row);
+
 std::vector<Moment> moments_of(const Siblings& siblings);
 // The expiry times that apply to the current content of `key`.
 std::vector<Moment> applicable_moments(const Table& table, const std::string& key);
@@ -40,7 +43,8 @@ inline std::optional<Moment> latest_moment(const Cell& row,
 bool has_writes_outside(const Table& table, const std::string& key, const ExpiryContext& seen);
 // Whether the seals among `times` leave anything of `key`, with the same limit.
 bool has_survivors(const Table& table, const std::string& key, const std::vector<Moment>& times);
-// The names of the key's collections that have elements.
+// The names of the key's collections, in order: of all types, and of those that have elements.
+std::vector<std::string> possible_collections(const Table& table, const std::string& key);
 std::vector<std::string> live_collections(const Table& table, const std::string& key);
 
 }  // namespace capstan::ap

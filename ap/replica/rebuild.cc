@@ -91,7 +91,8 @@ void Rebuild::tick() {
     return rows.size() < kRowsPerTick;
   });
   has_salvage_ = rows.size() == kRowsPerTick;
-  for (const auto& [row, salvaged] : rows) {
+  for (auto& [row, salvaged] : rows) {
+    if (takes_marks(key_of(row))) apply_marks(salvaged, nullptr);
     // One WAL record holds the writes and marks the row done, so a crash keeps both or neither.
     writer_.set_salvaged_row(row);
     restore(row, salvaged);

@@ -137,6 +137,13 @@ KeyDots RemoteApplier::find_collected(const std::vector<SyncSlice>& parts,
   return out;
 }
 
+// Whether the local cell has the same register, but has freed its value.
+bool RemoteApplier::lacks_value(const CellState& state) const {
+  if (!state.dot || state.deletes) return false;
+  const std::optional<Cell> cell = cells_.load(state.key);
+  return cell && cell->tag.dot == state.dot && cell->deletes;
+}
+
 void RemoteApplier::apply(const SyncSlice& slice, const SliceContext& context) {
   CAPSTAN_ASSERT(!writer_.has_batch());
   const auto sender = [&](Bucket bucket) {
@@ -147,7 +154,10 @@ void RemoteApplier::apply(const SyncSlice& slice, const SliceContext& context) {
     if (bucket < slice.first_bucket || bucket > slice.end_bucket) continue;
     const auto saw = [seen = causal_.context(bucket)](const Dot& dot) { return seen.covers(dot); };
     const bool new_register = state.dot && !saw(state.dot);
-    if (!new_register && std::ranges::all_of(state.counter.slots(), saw, &CounterSlot::dot) &&
+    // A full sync can show an old copy that its mark was answered long ago.
+    const bool may_unmark = slice.full && cells_.marks().any();
+    if (!new_register && !may_unmark &&
+        std::ranges::all_of(state.counter.slots(), saw, &CounterSlot::dot) &&
         std::ranges::all_of(state.siblings.all(), saw, &Sibling::dot)) {
       continue;
     }
@@ -155,7 +165,7 @@ void RemoteApplier::apply(const SyncSlice& slice, const SliceContext& context) {
     if (!context.drops.empty() &&
         std::ranges::binary_search(context.drops, std::pair(state.key, state.dot))) {
       stale_.discard_register(state.key, {state.stamp, state.dot}, state.value);
-    } else if (new_register) {
+    } else if (new_register || (cells_.marks().any() && lacks_value(state))) {
       cell.tag = {state.stamp, state.dot};
       cell.deletes = state.deletes;
       cell.value = state.value;
@@ -200,6 +210,12 @@ void RemoteApplier::merge(Bucket bucket, const std::string& key, Cell&& incoming
   const std::optional<Cell> old = cells_.load(key);
   const Cell& local = old ? *old : kAbsent;
   const auto saw = [&](const Dot& dot) { return causal_.context(bucket).covers(dot); };
+  if (incoming.siblings.live() && takes_marks(key)) {
+    incoming.marked = true;
+    const bool is_own =
+        sender.source != Source::kSlice && sender.write.actor.node == causal_.node();
+    if (!is_own && !mutants::renewal_ignored) overrule_marks(bucket, key, local, incoming);
+  }
   if (!mutants::old_slots_return) drop_collected_slots(local, incoming, saw);
   CellMerge merged = merge_cell(
       local, incoming, [&](const Dot& dot) { return !mutants::siblings_return && saw(dot); },
@@ -212,8 +228,35 @@ void RemoteApplier::merge(Bucket bucket, const std::string& key, Cell&& incoming
   }
   if (!merged.changed) return;
   const bool expiry = sender.source == Source::kExpiryDelta;
-  cells_.store(bucket, key, std::move(merged).result(local, std::move(incoming)), old,
-               expiry ? CellStore::Cause::kExpiry : CellStore::Cause::kWrite);
+  const auto cause = expiry ? CellStore::Cause::kExpiry : CellStore::Cause::kWrite;
+  if (local.marked && incoming.has_register() && incoming.tag.dot == local.tag.dot) {
+    merged.outcome = RegisterMerge::kSuperseded;  // by the same write, with its value
+  }
+  cells_.store(bucket, key, std::move(merged).result(local, std::move(incoming)), old, cause);
+}
+
+// The decision reads no clock, so WAL replay repeats it. It ignores a time that the same sync has
+// brought, because the rows merged before that time are gone. The writer of that time answers.
+void RemoteApplier::overrule_marks(Bucket bucket, const std::string& key, const Cell& local,
+                                   Cell& incoming) {
+  if (!cells_.expiries().any()) return;
+  const std::string owner = owner_of(key);
+  const std::optional<Cell> times = cells_.load(expiry_name(owner));
+  if (!times || !times->live()) return;
+  std::vector<Renewal> renewals =
+      renewals_of(*times, owner == key ? local : cells_.load(owner).value_or(Cell()));
+  std::erase_if(renewals, [&](const Renewal& one) {
+    return !causal_.vector().covers(one.dot) && !one.time.continues;
+  });
+  RowRole role = RowRole::kElement;
+  if (owner == key) {
+    role = cells_.marks().awaited().contains(key) ? RowRole::kAwaitedKey : RowRole::kKey;
+  }
+  for (const Sibling& one : std::vector(incoming.siblings.all())) {
+    if (!one.value || causal_.context(bucket).covers(one.dot)) continue;
+    ExpiryMark mark = decode_mark(*one.value);
+    if (overrule(mark, renewals, local, role)) replace_mark(incoming.siblings, one.dot, mark);
+  }
 }
 
 // A delta whose writer had seen the local write replaced exactly that write, because this replica

@@ -72,8 +72,10 @@ class RemoteApplier {
   void deliver(Delta& delta);
   void drain_buffer();
   KeyDots find_collected(const std::vector<SyncSlice>& parts, const KeyListing& listing) const;
+  bool lacks_value(const CellState& state) const;
   void drop(const std::string& key, const Dot& dot, bool sender_saw);
   void merge(Bucket bucket, const std::string& key, Cell&& incoming, const Sender& sender);
+  void overrule_marks(Bucket bucket, const std::string& key, const Cell& local, Cell& incoming);
   Cell with_expiry(const std::string& key, Cell loser) const;
   void note_register(const std::string& key, RegisterMerge outcome, const Cell& local,
                      const Cell& incoming, const Sender& sender);

@@ -29,8 +29,14 @@ void Replica::tick() {
   stale_.write_deletes();  // those that WAL replay has queued
   rebuild_.tick();
   const bool collects = ticks_ % kCollectTicks == 0 || tombstones() > kTombstoneBacklog;
-  if (collects && !server_.serves_full_sync()) stability_.collect(keeps_back());
+  if (collects && !server_.serves_full_sync()) stability_.collect(withholds_writes());
   if (ticks_ % kListRetiredTicks == 0) stability_.list_retired();
+}
+
+// During a sync, only the bucket of the expiry row tells which renewals this replica has merged.
+std::optional<ExpiryMark> Replica::new_mark(const std::string& key, std::int64_t ms) const {
+  if (cluster_version() < ClusterVersion::k4 || mutants::expiry_is_final) return std::nullopt;
+  return ExpiryMark{.ms = ms, .seen = ExpiryContext(bucket_vector(bucket_of(expiry_name(key))))};
 }
 
 // ---- Durability ---------------------------------------------------------------------------------
@@ -80,8 +86,8 @@ void Replica::begun(const Actor& origin) {
 }
 
 Journal::Summary Replica::summary() const {
-  return {vector(), digest(),     ahead_hash(), stability_.forgotten(),
-          wall(),   group_hash(), keeps_back(), causal_.retired().name()};
+  return {vector(), digest(),     ahead_hash(),       stability_.forgotten(),
+          wall(),   group_hash(), withholds_writes(), causal_.retired().name()};
 }
 
 Ready Replica::take_ready(bool pushes) {
@@ -202,7 +208,7 @@ Beat Replica::beat(MemberId to) const {
   out.digest = durable.digest;
   out.clock = trusted_stamp();
   out.time = all_durable ? wall() : durable.time;
-  out.keeps_back = all_durable ? keeps_back() : durable.keeps_back;
+  out.keeps_back = all_durable ? withholds_writes() : durable.keeps_back;
   out.forgotten = durable.forgotten;
   out.exposed = exposed_.sound_actor() != actor();
   out.group = durable.group;

@@ -85,18 +85,31 @@ class Replica {
   }
   // Expires a live key. No write that this replica has not seen is deleted, however early it is.
   Dot end(const std::string& key) { return writer_.expire(key); }
-  // As end(), but keeps this node's writes from `since` on.
-  void end_before(const std::string& key, const Dot& since) { writer_.expire_before(key, since); }
   // Removes some writes of `cell`, which is stored under `key`. Every other write stays.
   void remove_part(const std::string& key, const Cell& cell, const CellPart& part, bool expiry) {
     writer_.remove_part(key, cell, part, expiry);
   }
+  // See ap/replica/expiry_mark.h. The mark of an expiry of `key` at `ms`, which hides nothing yet.
+  // nullopt: the cluster version has no marks.
+  std::optional<ExpiryMark> new_mark(const std::string& key, std::int64_t ms) const;
+  // Expires some writes of `cell`: tentatively with a mark, and otherwise finally.
+  void expire_part(const std::string& row, const Cell& cell, const CellPart& part,
+                   const std::optional<ExpiryMark>& mark) {
+    mark ? writer_.hide_part(row, cell, part, *mark) : writer_.remove_part(row, cell, part, true);
+  }
+  // Publishes the changes that a renewal has made to the marks of a row. Returns the bytes written.
+  std::size_t answer_marks(const std::string& row) { return writer_.answer_marks(row); }
+  // Turns the marks of a row into tombstones.
+  void finalize_marks(const std::string& row) { writer_.finalize_marks(row); }
+  MarkIndex& marks() { return cells_.marks(); }
+  const MarkIndex& marks() const { return cells_.marks(); }
   // Closes a large batch. Call it between requests, or where a long request may be split.
   void cut_if_large() { writer_.close_batch_if_large(); }
   // Runs `request` and then discards its writes. A row that is too large exceeds `budget`.
   void run_trial(RequestBudget& budget, const std::function<void()>& request) {
     writer_.run_trial(budget, request);
   }
+  bool in_trial() const { return writer_.in_trial(); }
   // Sets or removes a row of the initial snapshot (ap/engine/beginning.h), without logging it.
   void begin_with(const Actor& origin, const std::string& key, std::optional<std::string> value) {
     cells_.seed(origin, key, std::move(value));
@@ -137,6 +150,7 @@ class Replica {
   // See ap/replica/sync_stage.h. The caller must start a checkpoint when one is needed, call
   // publish() when it can, and serve a request only when its keys are current.
   bool needs_checkpoint() const { return stage_.needs_checkpoint(); }
+  bool has_staged_sync() const { return stage_.is_receiving() || stage_.is_complete(); }
   bool has_complete_sync() const { return stage_.is_complete(); }
   bool is_publishing() const { return stage_.is_publishing(); }
   bool can_publish() const { return stage_.can_publish(client_.paused()); }
@@ -168,7 +182,8 @@ class Replica {
   }
   VersionVector bucket_vector(Bucket bucket) const { return causal_.context(bucket).vector(); }
   bool whole() const { return !causal_.any_ahead(); }
-  std::uint64_t ahead_hash() const { return causal_.ahead_hash(); }
+  // Cells with unsent answers are ahead of the vector too.
+  std::uint64_t ahead_hash() const { return causal_.ahead_hash() + (owes_answers() ? 1 : 0); }
   Hash128 digest() const { return cells_.digest(); }
   Revision revision() const { return cells_.revision(); }
   std::uint64_t keys() const { return cells_.keys(); }  // without the elements of collections
@@ -245,6 +260,9 @@ class Replica {
   KeyEvents& key_events() { return cells_.key_events(); }
 
  private:
+  bool owes_answers() const { return !marks().unsent().empty(); }
+  // Whether this replica has yet to publish writes that its peers must not collect tombstones for.
+  bool withholds_writes() const { return keeps_back() || owes_answers(); }
   void add_peer(MemberId peer);
   void remove_peer(MemberId peer);
   void check_actor(const VersionVector& seen, const Actor& known_as = {});

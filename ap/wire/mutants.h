@@ -65,6 +65,9 @@ CAPSTAN_AP_MUTANT(publication_not_a_dependency);  // I5  a write omits the half-
 CAPSTAN_AP_MUTANT(split_batch_pushed);  // I10 the parts of a large request are pushed one by one
 CAPSTAN_AP_MUTANT(split_batch_torn);    // I10 replay applies the first parts of a large request
 
+CAPSTAN_AP_MUTANT(expiry_is_final);  // an expiry writes tombstones although a renewal can exist
+CAPSTAN_AP_MUTANT(renewal_ignored);  // a replica accepts a mark that its renewal overrules
+
 CAPSTAN_AP_MUTANT(displaced_actor_kept);  // a running peer stays refused after another disk's beat
 
 #undef CAPSTAN_AP_MUTANT

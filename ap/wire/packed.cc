@@ -42,7 +42,8 @@
 //               b key, [unless tombstone: b value]
 //
 // The updates of a delta have consecutive dots. Valid flags are 0 to 3, 6, 8 and 9, plus 16 if flag
-// 1 or 4 is set. Cluster version 2 adds 38. A heartbeat omits live members at incarnation 0. In a
+// 1 or 4 is set. Cluster version 2 adds 38, and version 4 adds 24, which is a mark
+// (ap/replica/expiry_mark.cc). A heartbeat omits live members at incarnation 0. In a
 // chunk, an empty vector repeats the previous chunk's, `A` is the number of actors, and `more` is 1
 // if another CRDT part follows.
 //
@@ -96,7 +97,9 @@ class StampCoder {
 std::string read_value(Reader& in, bool deletes) {
   if (deletes) return {};
   const ByteView value = in.bytes();
-  if (value.size() > kInputLimitsMax.request_bytes) in.reject();  // it may come from CP mode
+  // The value may come from CP mode, and a mark (ap/replica/expiry_mark.h) may enclose it.
+  constexpr std::size_t kMarkBytesMax = std::size_t{1} << 20;
+  if (value.size() > kInputLimitsMax.request_bytes + kMarkBytesMax) in.reject();
   return std::string(value);
 }
 
@@ -347,7 +350,7 @@ Result<Delta> unpack_delta(SharedBytes bytes) {
     u.beside = (flags & 8) != 0;
     // What leaves the register alone must have something else to say.
     if (flags > 3 && flags != 6 && flags != 8 && flags != 9 && flags != 38) in.reject();
-    if (u.ends && !u.deletes && !u.counts) in.reject();
+    if (u.ends && !u.deletes && !u.counts && !u.beside) in.reject();
     u.stamp = stamps.read(in);
     u.key = read_key(in);
     u.value = read_value(in, u.deletes || u.counts);

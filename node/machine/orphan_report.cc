@@ -36,10 +36,13 @@ class OrphanReport::Batch {
     const bool unreported = ap::is_beyond(cell, replicas_.cut);
     if (!unreported && !replicas_.rows.get(Space::kCell, expiry_name(key))) return;
     const ap::LeftOutExpiry& expiry = expiry_of(key);
-    if (!expiry.removes(name, cell)) {
-      if (unreported) add_cell(name, cell, false);
+    const bool is_hidden = cell.marked && !cell.live();
+    if (!is_hidden && !expiry.removes(name, cell)) {
+      if (unreported) add_cell(name, expiry.unmarked(cell), false);
     } else if (log_.row(name) && !log_.changed_since_switch(rule_, key)) {
-      if (const auto deleted = expiry.after_expiry(cell)) add_cell(name, *deleted, true);
+      if (is_hidden && expiry.marks_reach_others()) add_cell(name, expiry.unmarked(cell), true);
+      const auto deleted = is_hidden ? std::nullopt : expiry.after_expiry(expiry.unmarked(cell));
+      if (deleted) add_cell(name, *deleted, true);
     }
     if (name == key && is_plain(key)) add_expiry(key);
   }
@@ -108,7 +111,7 @@ class OrphanReport::Batch {
 
   void add_expiry(const std::string& key) {
     const ap::LeftOutExpiry& expiry = expiry_of(key);
-    if (!expiry.is_news() || mutants::orphan_ttl_dropped) return;
+    if (!expiry.is_news() || expiry.is_hidden() || mutants::orphan_ttl_dropped) return;
     const std::string name = expiry_name(key);
     if (!expiry.outline().empty()) add_outline(name, expiry.outline());
     const std::optional<std::string> stored = log_.row(name);

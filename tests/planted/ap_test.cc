@@ -10,6 +10,7 @@
 #include "ap/engine/stop_handover.h"
 #include "tests/ap/engine/recovery_scenarios.h"
 #include "tests/ap/engine/removals.h"
+#include "tests/ap/engine/renewal_scenarios.h"
 #include "tests/ap/engine/watch_scenarios.h"
 #include "tests/ap/replica/directed.h"
 
@@ -104,6 +105,12 @@ TEST_CASE("mutants: every broken rule of the replica is caught") {
       {&mutants::any_still, short_heartbeat_follows_lost_one},
       {&mutants::split_batch_pushed, peer_gets_large_transaction},
       {&mutants::split_batch_torn, crash_tears_large_transaction},
+      {&mutants::expiry_is_final, write_follows_missed_renewal},
+      {&mutants::renewal_ignored, write_follows_missed_renewal},
+      {&mutants::delete_keeps_marks, delete_follows_missed_renewal},
+      {&mutants::refusal_expires_key, refusal_follows_missed_renewal},
+      {&mutants::contents_not_awaited, read_precedes_restored_contents},
+      {&mutants::expiry_awaits_all, cache_runs_while_member_is_away},
   };
   for (const auto& row : directed) {
     INFO("directed schedule ", &row - directed);

@@ -1,0 +1,81 @@
+#include "ap/engine/mark_resolver.h"
+
+#include <algorithm>
+#include <optional>
+#include <vector>
+
+#include "ap/engine/mutants.h"
+#include "ap/replica/moment.h"
+#include "core/util/check.h"
+#include "datatypes/element.h"
+
+namespace capstan::ap {
+
+// The rows of one key leave together, unless they are far more than the limit.
+void MarkResolver::send_answers() {
+  constexpr std::size_t kBytesAtOnce = std::size_t{256} << 10, kRowBytes = 512;
+  constexpr std::size_t kKeyBytesAtOnce = 32 * kBytesAtOnce;
+  if (replica_.is_publishing()) return;
+  const std::set<MarkIndex::Unsent>& unsent = replica_.marks().unsent();
+  std::string owner;
+  for (std::size_t bytes = 0; !unsent.empty() && bytes < kKeyBytesAtOnce;) {
+    const MarkIndex::Unsent next = *unsent.begin();
+    if (std::exchange(owner, next.owner) != next.owner) {
+      if (bytes >= kBytesAtOnce) return;
+      replica_.cut_if_large();
+    }
+    bytes += kRowBytes + next.row.size() + replica_.answer_marks(next.row);
+    CAPSTAN_ASSERT(!unsent.contains(next));
+  }
+}
+
+// A row whose marks are not all stable gets another notice with the last of them.
+void MarkResolver::finalize_stable(Micros delay, std::size_t& left) {
+  const Micros now = replica_.time().monotonic;
+  for (std::string& row : replica_.marks().take_stable()) stable_.emplace_back(now, std::move(row));
+  if (replica_.is_publishing() || !replica_.marks().unsent().empty()) return;
+  const auto is_stable = [&](const Sibling& one) {
+    return !one.value || replica_.trimmed().covers(one.dot);
+  };
+  for (; left > 0 && !stable_.empty() && stable_.front().first + delay <= now; --left) {
+    const std::string row = std::move(stable_.front().second);
+    stable_.pop_front();
+    const std::optional<Cell> cell = replica_.load(row);
+    if (!cell || !cell->marked || !std::ranges::all_of(cell->siblings.all(), is_stable)) continue;
+    replica_.finalize_marks(row);
+    replica_.cut_if_large();
+  }
+}
+
+bool MarkResolver::is_marked(const std::string& key) const {
+  bool marked = false;
+  if (!replica_.marks().any()) return false;
+  table_.show(Space::kCell, key, [&](ByteView cell) { marked = ap::is_marked(cell); });
+  return marked;
+}
+
+void MarkResolver::discard(const std::string& key) {
+  if (mutants::delete_keeps_marks) return;
+  std::vector<std::string> rows;
+  for (const std::string& collection : possible_collections(table_, key)) {
+    table_.scan(Space::kCell, collection, end_of_collection(collection),
+                [&](ByteView row, ByteView cell) {
+                  if (ap::is_marked(cell)) rows.emplace_back(row);
+                  return true;
+                });
+  }
+  for (const std::string& row : rows) replica_.finalize_marks(row);
+  replica_.finalize_marks(key);
+}
+
+bool MarkResolver::awaits_contents(const KeyBounds& bounds) const {
+  const std::set<std::string>& awaited = replica_.marks().awaited();
+  for (auto key = awaited.lower_bound(bounds.from); key != awaited.end(); ++key) {
+    if (bounds.single ? *key != bounds.from : !bounds.contains(*key)) break;
+    const std::optional<Moment> latest = latest_expiry(applicable_moments(table_, *key));
+    if (latest && latest->ms > replica_.wall() / kMillisecond) return true;
+  }
+  return false;
+}
+
+}  // namespace capstan::ap

@@ -1,0 +1,364 @@
+// An expiry never destroys a renewal that it has not seen (ap/replica/expiry_mark.h).
+#include <doctest/doctest.h>
+
+#include <algorithm>
+#include <array>
+#include <cstddef>
+#include <cstdint>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "ap/engine/reclaimer.h"
+#include "core/util/random.h"
+#include "tests/ap/engine/renewal_scenarios.h"
+#include "tests/support/asked.h"
+
+namespace capstan::ap::test {
+namespace {
+
+// `write` adds to the contents, so that its result does not depend on the order.
+struct RenewedType {
+  std::string create, write, read;
+};
+
+const std::vector<RenewedType>& renewed_types() {
+  static const std::vector<RenewedType> types = {
+      {"set @ text", "", "get @"},
+      {"set @ 5; incr @", "incrby @ 10", "get @"},
+      {"incrby @ 5", "incrby @ 10", "get @"},
+      {"incrbyfloat @ 1.5", "incrbyfloat @ 0.25", "get @"},
+      {"hset @ user ann role admin; hincrby @ n 3", "hset @ seen 1; hincrby @ n 4", "hgetall @"},
+      {"sadd @ a b", "sadd @ b c", "smembers @"},
+      {"zadd @ 1 a 2 b", "zincrby @ 5 a; zadd @ 9 c", "zrange @ 0 -1 withscores"},
+      {"rpush @ a b", "rpush @ c", "lrange @ 0 -1"},
+      {R"(json.set @ $ {"a":1})", "", "json.get @"},
+      {"pfadd @ a b", "pfadd @ c", "pfcount @"},
+      {"rw.add @ a b", "rw.add @ c", "rw.members @"},
+      {"flag.enable @", "", "flag.get @"},
+      {"max.set @ 7", "max.set @ 9", "max.get @"},
+  };
+  return types;
+}
+
+std::string on_key(std::string commands, const std::string& key) {
+  for (std::size_t at; (at = commands.find('@')) != std::string::npos;)
+    commands.replace(at, 1, key);
+  return commands;
+}
+
+std::vector<std::string> sorted_words(const std::string& text) {
+  std::vector<std::string> words = split_text(text, ' ');
+  std::ranges::sort(words);
+  return words;
+}
+
+enum class Absence : std::uint8_t { kCutOff, kDown, kRestartedAlone };
+
+// Each combination of type, renewal and write has its own key. A single node is the model.
+void check_renewals(Absence absence, int ticks_away, std::size_t renewer, std::size_t absent) {
+  struct Case {
+    const RenewedType* type;
+    std::string key, renewal;
+    bool writes;
+  };
+  std::vector<Case> cases;
+  for (const RenewedType& type : renewed_types()) {
+    for (const char* renewal : {"expire @ 3600", "persist @", ""}) {
+      for (const bool writes : {false, true}) {
+        if (writes && type.write.empty()) continue;
+        cases.push_back({&type, "k" + std::to_string(cases.size()), renewal, writes});
+      }
+    }
+  }
+  EngineWorld world(3), model(1);
+  const auto run = [&](std::size_t node, const std::string& commands, const Case& one) {
+    redis(model, 0, on_key(commands, one.key));
+    redis(world, node, on_key(commands, one.key));
+  };
+  for (const Case& one : cases) run(absent, one.type->create + "; expire @ 2", one);
+  world.run(kSecondTicks);
+  world.cut({{renewer, 3 - renewer - absent}, {absent}});
+  if (absence != Absence::kCutOff) world.crash(absent);
+  for (const Case& one : cases) {
+    if (!one.renewal.empty()) run(renewer, one.renewal, one);
+  }
+  model.run(3 * kSecondTicks);
+  world.run(kSecondTicks + ticks_away);
+  if (absence == Absence::kDown) world.heal();
+  if (absence != Absence::kCutOff) world.start(absent);
+  if (absence == Absence::kDown) world.run(3);
+  for (const Case& one : cases) {
+    if (one.writes) run(absent, one.type->write, one);
+  }
+  world.run(ticks_away);
+  world.heal();
+  for (const int ticks : {2 * kSecondTicks, 8 * kSecondTicks}) {
+    world.run(ticks);
+    for (const Case& one : cases) {
+      INFO(one.type->create, "; ", one.renewal, "; writes: ", one.writes, "; ticks: ", ticks);
+      const std::string read = on_key(one.type->read, one.key);
+      for (std::size_t node = 0; node < 3; ++node) {
+        CHECK(sorted_words(redis(world, node, read)) == sorted_words(redis(model, 0, read)));
+        CHECK((redis(world, node, "pttl " + one.key).front() == '-') ==
+              !one.renewal.starts_with("expire"));
+      }
+    }
+  }
+  CHECK(world.run_until_equal(kSecondTicks) >= 0);
+  for (std::size_t node = 0; node < 3; ++node) {
+    CHECK(world.status(node).conflicts == 0);
+    CHECK(world.status(node).tombstones == 0);
+  }
+}
+
+// Sliding TTLs under random faults. Every addition is distinct: a bit of a counter, a member of a
+// set or a field of a hash. At the end, an isolated node persists each key and the TTLs run out.
+class RenewalSchedule {
+ public:
+  explicit RenewalSchedule(std::uint64_t seed) : rng_{seed} {}
+
+  void step() {
+    const std::size_t node = rng_.below(3), key = rng_.below(kKeys);
+    const std::uint64_t kind = rng_.below(24);
+    if (kind < 7) {
+      add(node, key);
+    } else if (kind < 17) {
+      if (kind < 11) add(node, key);
+      timed_[key] |= read(node, key);
+      redis(world_, node, "pexpire " + name(key) + " 2500");
+    } else if (kind < 19) {
+      world_.cut({{node}, {(node + 1) % 3, (node + 2) % 3}});
+    } else if (kind == 19) {
+      world_.cut({{node, (node + 1) % 3}, {node, (node + 2) % 3}});
+    } else if (kind < 23) {
+      world_.heal();
+    } else {
+      world_.crash(node);
+      world_.run(static_cast<int>(rng_.below(300)));
+      world_.start(node);
+    }
+    world_.run(static_cast<int>(rng_.below(rng_.chance(0.5) ? 5 : 40)));
+  }
+
+  void check() {
+    const std::size_t holder = rng_.below(3);
+    world_.cut({{holder}, {(holder + 1) % 3, (holder + 2) % 3}});
+    std::array<std::uint64_t, kKeys> renewed{};
+    for (std::size_t key = 0; key < kKeys; ++key) {
+      const std::uint64_t held = read(holder, key);
+      if (redis(world_, holder, "persist " + name(key)) == "1") renewed[key] = held;
+    }
+    world_.run(6 * kSecondTicks);
+    std::array<std::uint64_t, kKeys> alive{};
+    for (std::size_t key = 0; key < kKeys; ++key) {
+      for (std::size_t node = 0; node < 3; ++node) alive[key] |= read(node, key);
+    }
+    world_.heal();
+    world_.run(12 * kSecondTicks);
+    REQUIRE(world_.run_until_equal(kSecondTicks) >= 0);
+    for (std::size_t key = 0; key < kKeys; ++key) {
+      CAPTURE(key);
+      const std::uint64_t present = read(0, key);
+      CHECK((present & renewed[key]) == renewed[key]);
+      CHECK((present >> added_[key]) == 0);
+      // A renewal keeps all increments of a node, or none.
+      if (key % 3 != 0) CHECK((present & timed_[key] & ~alive[key]) == 0);
+    }
+    for (std::size_t node = 0; node < 3; ++node) CHECK(world_.status(node).tombstones == 0);
+  }
+
+ private:
+  static constexpr std::size_t kKeys = 6;
+
+  static std::string name(std::size_t key) { return "k" + std::to_string(key); }
+
+  std::uint64_t read(std::size_t node, std::size_t key) {
+    const std::string command = std::array{"get ", "smembers ", "hvals "}[key % 3];
+    std::uint64_t bits = 0;
+    for (const std::string& word : split_text(redis(world_, node, command + name(key)), ' ')) {
+      if (word != "nil") bits |= std::stoull(word);
+    }
+    return bits;
+  }
+
+  void add(std::size_t node, std::size_t key) {
+    const std::string bit = " " + std::to_string(std::uint64_t{1} << added_[key]++);
+    const std::string command = std::array{"incrby ", "sadd ", "hset "}[key % 3];
+    redis(world_, node, command + name(key) + bit + (key % 3 == 2 ? bit : ""));
+  }
+
+  EngineWorld world_{3};
+  Rng rng_;
+  std::array<int, kKeys> added_{};
+  std::array<std::uint64_t, kKeys> timed_{};
+};
+
+}  // namespace
+
+TEST_CASE("ap renewal: every type keeps its contents, and an unrenewed key starts empty") {
+  for (const Absence absence : {Absence::kCutOff, Absence::kDown, Absence::kRestartedAlone}) {
+    // Short absences end before the background expiry begins.
+    for (const int ticks_away : {10, 4 * kSecondTicks}) {
+      for (const auto& [renewer, absent] : {std::pair(0UZ, 2UZ), std::pair(2UZ, 0UZ)}) {
+        INFO("absence ", static_cast<int>(absence), ", ", ticks_away, " ticks, node ", absent);
+        check_renewals(absence, ticks_away, renewer, absent);
+      }
+    }
+  }
+}
+
+TEST_CASE("ap renewal: directed scenarios") {
+  CHECK(write_follows_missed_renewal() == "");
+  CHECK(delete_follows_missed_renewal() == "");
+  CHECK(refusal_follows_missed_renewal() == "");
+  CHECK(read_precedes_restored_contents() == "");
+  CHECK(cache_runs_while_member_is_away() == "");
+}
+
+TEST_CASE("ap renewal: random schedules keep what was renewed and revive nothing else") {
+  for (std::uint64_t seed = 1; seed <= capstan::test::share_of(200); ++seed) {
+    CAPTURE(seed);
+    RenewalSchedule schedule(seed);
+    for (int step = 0; step < 100; ++step) schedule.step();
+    schedule.check();
+  }
+}
+
+TEST_CASE("ap renewal: a command that replaces an expired key defeats the renewal") {
+  for (const auto& [command, result] :
+       {std::pair("set s text", "string"), {"sunionstore s t", "set"}, {"rename t s", "set"}}) {
+    CAPTURE(command);
+    EngineWorld world(3);
+    redis(world, 2, "sadd t m");
+    miss_renewal(world);
+    redis(world, 2, command);
+    CHECK(expect_everywhere(world, "type s; del s; exists s", std::string(result) + "; 1; 0") ==
+          "");
+  }
+}
+
+TEST_CASE("ap renewal: the renewal holds although its node is down when the other returns") {
+  EngineWorld world(3);
+  miss_renewal(world);
+  world.crash(0);
+  world.heal();
+  world.run(kSecondTicks / 2);
+  CHECK(redis_at_quorum(world, 2, "hgetall s") == "user ann");
+}
+
+TEST_CASE("ap renewal: writes before the contents are back keep the renewal") {
+  for (const char* write : {"hset s seen 1", "hset s seen 1; expire s 7200"}) {
+    CAPTURE(write);
+    EngineWorld world(3);
+    miss_renewal(world);
+    for (const bool exhausted : {true, false}) {
+      world.exhaust_wal(0, exhausted);
+      world.exhaust_wal(1, exhausted);
+      world.heal();
+      world.run(kSecondTicks);
+      if (exhausted) redis(world, 2, write);
+    }
+    CHECK(expect_everywhere(world, "hgetall s", "seen 1 user ann") == "");
+    CHECK(std::stoll(redis(world, 0, "pttl s")) > 3'000'000);
+  }
+}
+
+TEST_CASE("ap renewal: a crash at any point of the heal keeps the contents") {
+  for (int ticks = 0; ticks < 40; ++ticks) {
+    CAPTURE(ticks);
+    EngineWorld world(3);
+    miss_renewal(world);
+    world.heal();
+    world.run(ticks);
+    for (const std::size_t node : {0UZ, 1UZ, 2UZ}) world.crash(node);
+    for (const std::size_t node : {0UZ, 1UZ, 2UZ}) world.start(node);
+    CHECK(expect_everywhere(world, "hgetall s", "user ann") == "");
+  }
+}
+
+TEST_CASE("ap renewal: a large key and large values come back whole") {
+  constexpr int kMembers = 5 * Reclaimer::kRowsPerIteration;
+  const std::string value(1'000'000, 'v');
+  EngineWorld world(3);
+  fill_set(world, 0, "set", kMembers);
+  for (const char* field : {"a", "b", "c"}) world.run_data(0, {"hset", "hash", field, value});
+  redis(world, 0, "expire set 2; expire hash 2");
+  world.run(kSecondTicks);
+  world.cut({{0, 1}, {2}});
+  redis(world, 1, "expire set 3600; persist hash");
+  world.run(5 * kSecondTicks);
+  CHECK(stored_cell_bytes(world, 2) < value.size());
+  CHECK(redis(world, 2, "sadd set new; scard set") == "1; 1");
+  CHECK(expect_everywhere(world, "scard set; hstrlen hash a; hstrlen hash c",
+                          std::to_string(kMembers + 1) + "; 1000000; 1000000") == "");
+}
+
+TEST_CASE("ap renewal: a lease that is kept alive keeps its keys, and watchers see no deletion") {
+  EngineWorld world(3);
+  world.get(0, LeaseGrantRequest{.ttl = 2, .id = 7});
+  world.get(0, LeaseGrantRequest{.ttl = 2, .id = 8});
+  world.get(0, PutRequest{.key = "kept", .value = "v", .lease = 7});
+  world.get(0, PutRequest{.key = "dropped", .value = "v", .lease = 8});
+  world.run(20);
+  const auto created = [&] {
+    const Reply reply = world.get(1, RangeRequest{.range = {"kept", ""}});
+    return std::get<RangeResult>(reply.body).kvs.at(0).create_revision;
+  };
+  const Revision before = created();
+  world.cut({{0, 1}, {2}});
+  for (int second = 0; second < 20; ++second) {
+    if (second == 6) {
+      CHECK(world.get(2, PutRequest{.key = "kept", .value = "", .lease = 7}).reason ==
+            Reason::kLeaseNotFound);
+      world.heal();
+    }
+    const Reply renewed = world.get(second < 10 ? 1 : 2, LeaseKeepAliveRequest{7});
+    REQUIRE(std::get<LeaseKeepAliveResult>(renewed.body).ttl == 2);
+    world.run(kSecondTicks);
+  }
+  CHECK(created() == before);
+  for (std::size_t node = 0; node < 3; ++node) {
+    CHECK(redis(world, node, "get kept; get dropped") == "v; nil");
+  }
+  CHECK(expect_everywhere(world, "get kept", "nil") == "");
+}
+
+TEST_CASE("ap renewal: a keep-alive also holds a key that was attached concurrently") {
+  EngineWorld world(3);
+  world.get(0, LeaseGrantRequest{.ttl = 4, .id = 7});
+  world.run(20);
+  world.cut({{0, 1}, {2}});
+  world.get(2, PutRequest{.key = "k", .value = "v", .lease = 7});
+  world.run(3 * kSecondTicks);
+  world.get(0, LeaseKeepAliveRequest{7});
+  world.heal();
+  world.run(3 * kSecondTicks);
+  for (std::size_t node = 0; node < 3; ++node) CHECK(world.read(node, "k") == "v");
+  CHECK(expect_everywhere(world, "get k", "nil") == "");
+}
+
+TEST_CASE("ap renewal: a rate limiter starts each window at 1 while a member is away") {
+  EngineWorld world(3);
+  world.crash(2);
+  for (std::size_t window = 0; window < 30; ++window) {
+    REQUIRE(redis(world, window % 2, "incr hits; pexpire hits 200") == "1; 1");
+    world.run(5);
+    REQUIRE(redis(world, 1 - window % 2, "incr hits") == "2");
+    world.run(16);
+  }
+  CHECK(stored_cell_bytes(world, 0) < 500);
+}
+
+TEST_CASE("ap renewal: cluster version 3 writes no marks") {
+  EngineWorld world(3);
+  world.cluster_version = ClusterVersion::k3;
+  miss_renewal(world);
+  redis(world, 2, "hset s seen 1");
+  world.run(2 * kSecondTicks);
+  const auto& cells = world.base(2).contents().live[static_cast<std::size_t>(Space::kCell)];
+  REQUIRE(!cells.empty());
+  for (const auto& [name, cell] : cells) CHECK(!is_marked(cell));
+}
+
+}  // namespace capstan::ap::test
