@@ -318,8 +318,18 @@ PutResult Requests::put(const PutRequest& request, std::string value, Executed& 
   return out;
 }
 
+// The delete of an expired key is a write, because it defeats a concurrent renewal.
+void Requests::count_as_write(Executed& done) const {
+  done.last = {replica_.actor(), replica_.vector().of(replica_.actor())};
+  done.wrote = true;
+}
+
 DeleteRangeResult Requests::erase(const DeleteRangeRequest& request, Executed& done) {
   DeleteRangeResult out;
+  if (request.range.end.empty() && reclaimer_.may_have_work() &&
+      !holds_collection(request.range.key) && reclaimer_.finish(request.range.key, true, budget_)) {
+    count_as_write(done);
+  }
   std::vector<std::string> keys;
   scan(KeyBounds(request.range), [&](ByteView key, ByteView bytes) {
     keys.emplace_back(key);
@@ -347,11 +357,9 @@ DataResult Requests::run_command(const DataCommand& command, const DataRequest& 
     command.each_key(request.args, [&](const std::string& key) {
       const auto index = static_cast<std::size_t>(&key - request.args.data());
       const bool replaces = replaces_key(command, request.args, index);
-      // A delete of an expired key is a write, because it defeats a concurrent renewal.
       if (reclaimer_.finish(key, replaces, budget_) && replaces &&
           command.kind == DataCommand::Kind::kRemoves) {
-        done.last = {replica_.actor(), replica_.vector().of(replica_.actor())};
-        done.wrote = true;
+        count_as_write(done);
       }
     });
   }

@@ -71,6 +71,7 @@ class Requests {
   bool has_remains(const DataCommand& command, const DataRequest& request) const;
   bool has_remains(const std::string& put_key) const;
   void end_write();
+  void count_as_write(Executed& done) const;
 
   // What cannot mean anything here; nullopt: may be carried out.
   std::optional<Reply> refuse(const RangeRequest& request) const;

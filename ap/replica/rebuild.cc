@@ -174,6 +174,8 @@ bool Rebuild::has_expired(const std::string& row, const Cell& salvaged) const {
   const std::vector<Moment> times =
       applicable_expiries(moments_of(expiry.siblings), is_key ? content_of(salvaged) : Dot());
   const std::optional<Moment> latest = latest_expiry(times);
+  // The peers may have expired the key tentatively while this node was away.
+  if (!latest && !own) return combined_mark(cells_.load(key).value_or(Cell())).unanswered;
   if (!latest || latest->lease != 0) return false;
   if (latest->open()) return latest->ms <= causal_.time().earliest / kMillisecond;
   return own ? is_whole(sealed_part(times, salvaged, is_key), salvaged)

@@ -238,6 +238,17 @@ TEST_CASE("ap renewal: a command that replaces an expired key defeats the renewa
   }
 }
 
+TEST_CASE("ap renewal: an etcd delete of an expired key defeats the renewal") {
+  EngineWorld world(3);
+  redis(world, 0, "set k v ex 1");
+  world.run(50);
+  world.cut({{0, 1}, {2}});
+  redis(world, 0, "persist k");
+  world.run(3 * kSecondTicks);
+  world.erase(2, "k");
+  CHECK(expect_everywhere(world, "get k", "nil") == "");
+}
+
 TEST_CASE("ap renewal: the renewal holds although its node is down when the other returns") {
   EngineWorld world(3);
   miss_renewal(world);

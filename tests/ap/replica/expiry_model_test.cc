@@ -15,6 +15,7 @@
 #include <cstdint>
 #include <deque>
 #include <optional>
+#include <ranges>
 #include <string>
 #include <unordered_set>
 #include <utility>
@@ -24,6 +25,7 @@
 #include "ap/replica/moment.h"
 #include "ap/wire/packed.h"
 #include "core/util/hash.h"
+#include "tests/support/asked.h"
 
 namespace capstan::ap::test {
 namespace {
@@ -256,12 +258,13 @@ ExpirySearch explore_expiry(const ExpiryModelRules& rules) {
 }  // namespace
 
 TEST_CASE("expiry model: no interleaving destroys a renewal or revives a window") {
-  for (const ExpiryModelRules& rules : {
-           ExpiryModelRules{.replicas = 3, .renewals = 1, .increments = 1, .last_time = 1},
-           ExpiryModelRules{.replicas = 2, .renewals = 2, .increments = 1, .last_time = 3},
-           ExpiryModelRules{.replicas = 3, .renewals = 1, .increments = 0, .last_time = 2},
-           ExpiryModelRules{.replicas = 3, .renewals = 2, .increments = 0, .last_time = 1},
-       }) {
+  const std::vector<ExpiryModelRules> by_size = {
+      {.replicas = 3, .renewals = 2, .increments = 0, .last_time = 1},
+      {.replicas = 2, .renewals = 2, .increments = 1, .last_time = 3},
+      {.replicas = 3, .renewals = 1, .increments = 1, .last_time = 1},
+      {.replicas = 3, .renewals = 1, .increments = 0, .last_time = 2},
+  };
+  for (const ExpiryModelRules& rules : by_size | std::views::take(capstan::test::share_of(10))) {
     CAPTURE(rules.replicas);
     const ExpirySearch search = explore_expiry(rules);
     MESSAGE(search.states, " states, ", search.converged, " of them converged");

@@ -531,7 +531,7 @@ std::string Schedule::check_now() {
       if (!cell || !cell->live()) continue;
       hash = hash_of(key, *cell);
       digest.add(*hash);
-      ++live;
+      if (!is_element(key)) ++live;
     }
     if (digest.sum() != own.digest()) return "a digest does not match the cells";
     if (live != own.keys()) return "the count of keys is wrong";

@@ -15,6 +15,7 @@
 #include <vector>
 
 #include "ap/replica/replica.h"
+#include "ap/replica/user_rows.h"
 #include "core/storage/memory_base.h"
 #include "core/storage/table.h"
 #include "core/util/random.h"
@@ -79,7 +80,8 @@ class Schedule {
   // Under the first are only counters; under the second they meet plain writes.
   static const std::vector<std::string>& numbers();
   // Under it are only siblings.
-  static constexpr const char* kBeside = "beside";
+  // Only the rows of users and deadlines have values as siblings.
+  static inline const std::string kBeside = user_rows() + "beside";
 
  private:
   // What the oracle knows of a write.
