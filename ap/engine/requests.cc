@@ -289,7 +289,7 @@ PutResult Requests::put(const PutRequest& request, std::string value, Executed& 
   PutResult out;
   ReplicaData store(replica_, table_, done);
   std::optional<Moment> moment;
-  if (reclaimer_.may_have_work()) reclaimer_.finish(request.key, true, budget_);
+  if (may_find_remains_) reclaimer_.finish(request.key, true, budget_);
   if (replica_.moments().any()) {
     if (has_ended(request.key)) {
       run_within(budget_, store, [&](DataStore& rows) { data::end_key(rows, request.key); });
@@ -326,7 +326,7 @@ void Requests::count_as_write(Executed& done) const {
 
 DeleteRangeResult Requests::erase(const DeleteRangeRequest& request, Executed& done) {
   DeleteRangeResult out;
-  if (request.range.end.empty() && reclaimer_.may_have_work() &&
+  if (request.range.end.empty() && may_find_remains_ &&
       !holds_collection(request.range.key) && reclaimer_.finish(request.range.key, true, budget_)) {
     count_as_write(done);
   }
@@ -352,8 +352,7 @@ DeleteRangeResult Requests::erase(const DeleteRangeRequest& request, Executed& d
 
 DataResult Requests::run_command(const DataCommand& command, const DataRequest& request,
                                  Executed& done) {
-  if (command.kind != DataCommand::Kind::kReads &&
-      (replica_.moments().any() || reclaimer_.may_have_work())) {
+  if (command.kind != DataCommand::Kind::kReads && may_find_remains_) {
     command.each_key(request.args, [&](const std::string& key) {
       const auto index = static_cast<std::size_t>(&key - request.args.data());
       const bool replaces = replaces_key(command, request.args, index);

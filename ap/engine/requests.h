@@ -69,7 +69,7 @@ class Requests {
   bool is_busy() const;
   bool has_remains(const TxnRequest& txn) const;
   bool has_remains(const DataCommand& command, const DataRequest& request) const;
-  bool has_remains(const std::string& put_key) const;
+  bool has_remains(const std::string& replaced_key) const;
   void end_write();
   void count_as_write(Executed& done) const;
 
@@ -97,6 +97,7 @@ class Requests {
   const ScriptEnvironment scripts_;
   ScriptEffects effects_;
   RequestBudget budget_;  // of the running request
+  bool may_find_remains_ = false;  // its keys can need Reclaimer::finish()
   PutRequest plain_put_;  // try_put() reuses the memory of its key
   std::size_t backlog_bytes_ = 0;
   std::uint64_t work_before_turn_ = 0;

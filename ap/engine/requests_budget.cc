@@ -89,11 +89,12 @@ Requests::Plan Requests::plan(const RequestBody& body) const {
   Plan plan{.cheap = is_surely_within(worst_case_cost(body), limits_)};
   const auto* put = std::get_if<PutRequest>(&body);
   const auto* txn = std::get_if<TxnRequest>(&body);
+  const auto* erase = std::get_if<DeleteRangeRequest>(&body);
   if (is_write(body)) {
     const bool amplifies =
         put != nullptr ? put->prev_kv || put->ignore_value : request_bytes(body) > 0;
     plan.busy = amplifies && is_busy();
-    plan.trial = !plan.cheap || plan.busy ||
+    plan.trial = !plan.cheap || plan.busy || (erase != nullptr && has_remains(erase->range.key)) ||
                  (put != nullptr && (drops_collection(put->key, true) || has_remains(put->key))) ||
                  (txn != nullptr &&
                   (has_several_commands(*txn) || drops_collection(*txn) || has_remains(*txn)));
@@ -117,6 +118,7 @@ Executed Requests::execute(const RequestBody& body, Plan plan) {
     if (budget_.exceeded()) done = not_executed(budget_.refusal());
     return done;
   }
+  may_find_remains_ = plan.trial;
   if (plan.trial) {
     const auto* txn = std::get_if<TxnRequest>(&body);
     budget_ = RequestBudget(limits_);
@@ -201,14 +203,16 @@ bool Requests::drops_collection(const DataCommand& command, const DataRequest& r
   return drops;
 }
 
-bool Requests::has_remains(const std::string& put_key) const {
-  return reclaimer_.may_have_work() && reclaimer_.has_remains(put_key, true);
+bool Requests::has_remains(const std::string& replaced_key) const {
+  return reclaimer_.may_have_work() && reclaimer_.has_remains(replaced_key, true);
 }
 
 bool Requests::has_remains(const TxnRequest& txn) const {
   return std::ranges::any_of(txn.success, [this](const RequestOp& op) {
     if (const auto* nested = std::get_if<TxnRequest>(&op.op)) return has_remains(*nested);
     if (const auto* put = std::get_if<PutRequest>(&op.op)) return has_remains(put->key);
+    const auto* erase = std::get_if<DeleteRangeRequest>(&op.op);
+    if (erase != nullptr) return has_remains(erase->range.key);
     const auto* data = std::get_if<DataRequest>(&op.op);
     return data != nullptr && has_remains(*command_of(*data), *data);
   });
@@ -260,6 +264,7 @@ bool Requests::try_put(ByteView key, ByteView value, Executed& done) {
     return false;
   }
   budget_ = RequestBudget();
+  may_find_remains_ = false;
   put(plain_put_, std::string(value), done);
   end_write();
   return true;
@@ -274,6 +279,7 @@ bool Requests::try_command(const DataCommand& command, const DataRequest& reques
     return false;
   }
   budget_ = writes ? RequestBudget() : RequestBudget(limits_);
+  may_find_remains_ = false;
   const DataResult result = run_command(command, request, done);
   if (budget_.exceeded()) return false;
   if (writes) end_write();
