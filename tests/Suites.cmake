@@ -255,29 +255,24 @@ foreach(mode cp ap)
     REALTIME ${realtime_slots}
     COMMAND ${python} ${root}/tests/operations/extreme_test.py ${program} full/${mode})
 endforeach()
-capstan_suite(operations/upgrade_versions LABELS integration long SECONDS 120 REALTIME 2
-  COMMAND ${python} ${root}/tests/operations/upgrade_test.py ${program} from_version_)
+capstan_suite(operations/upgrade_versions LABELS integration long SECONDS 180 REALTIME 2
+  COMMAND ${python} ${root}/tests/operations/upgrade_test.py ${program} from_version/)
 foreach(mode cp ap)
   capstan_suite(operations/redis_differential_${mode} LABELS integration long SECONDS 300 REALTIME 2
     COMMAND ${python} ${root}/tests/operations/redis_differential_test.py ${program} long/${mode})
 endforeach()
-foreach(release 0.1.0 0.2.0)
+foreach(release 0.1.0 0.2.0 0.3.0)  # as in operations/old_release.py
   capstan_suite(operations/upgrade_from_${release} LABELS integration long SECONDS 300 REALTIME 2
     COMMAND ${python} ${root}/tests/operations/upgrade_test.py ${program} /${release}/)
-endforeach()
-foreach(release 0.1.0 0.2.0)
   capstan_suite(operations/tests_of_${release} LABELS integration long SECONDS 900
     REALTIME ${realtime_slots}
     COMMAND ${python} ${root}/tests/operations/release_suites.py ${program} /${release}/)
+  # These suites build the release in one directory.
+  set_property(TEST operations/upgrade_from_${release} operations/tests_of_${release}
+    operations/rollout_all operations/stores_all APPEND PROPERTY RESOURCE_LOCK release_${release})
 endforeach()
 capstan_suite(bench/instructions LABELS integration long SECONDS 240 REALTIME ${realtime_slots}
   COMMAND ${python} ${root}/bench/instructions.py ${program} --check)
-# These suites build a release in one directory.
-set_tests_properties(operations/upgrade_from_0.1.0 operations/tests_of_0.1.0
-  PROPERTIES RESOURCE_LOCK release_0.1.0)
-set_tests_properties(operations/upgrade_from_0.2.0 operations/tests_of_0.2.0 operations/rollout_all
-  PROPERTIES RESOURCE_LOCK release_0.2.0)
-set_tests_properties(operations/stores_all PROPERTIES RESOURCE_LOCK "release_0.1.0;release_0.2.0")
 
 file(GLOB scripts RELATIVE ${CMAKE_CURRENT_SOURCE_DIR} CONFIGURE_DEPENDS
   tools/*_test.py pages/*_test.py)

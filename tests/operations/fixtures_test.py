@@ -1,14 +1,16 @@
 """Opens data directories and backups that earlier releases wrote. See make_fixtures.py."""
 
+import itertools
 import json
 import re
 import tarfile
 
-from cluster import (MODES, NEWEST_VERSION, ROOT_LOGIN, assert_equal, cluster_case,
-                     eventually_equal, main)
-from make_fixtures import RUN_GENERATIONS, archive_path, backup_name, run_entries
+from cluster import (DEFAULT_AP, DEFAULT_CP, MODES, NEWEST_VERSION, ROOT_LOGIN, assert_equal,
+                     cluster_case, eventually_equal, main)
+from data_types import DATA_TYPES, command
+from make_fixtures import OTHER_MODE, RUN_GENERATIONS, archive_path, backup_name, run_entries
 from model import Model
-from old_release import RELEASES, V0_1, V0_2
+from old_release import RELEASES, V0_1, V0_2, V0_3, since
 
 
 def unpack(release, name, cluster):
@@ -22,7 +24,19 @@ def unpack(release, name, cluster):
     model = Model()
     vars(model).update(manifest["model"])
     cluster.login = ROOT_LOGIN if "root" in model.users else None
+    cluster.founding_id = manifest.get("founding_id", "")
     return model
+
+
+def restore_backup(cluster):
+    for node in cluster.nodes:
+        node.data = cluster.directory / f"restored-{node}"
+        cluster.run("restore-backup", "backup", *node.serve_flags())
+
+
+def wait_for_newest_version(cluster):
+    for node in cluster.nodes:
+        eventually_equal(lambda: node.status().get("cluster_version"), NEWEST_VERSION)
 
 
 def check_whole_and_writable(cluster, model):
@@ -31,7 +45,7 @@ def check_whole_and_writable(cluster, model):
     for node in cluster.nodes:
         repairs = re.findall(r".*(?:impaired|damaged|diverge).*", node.log())
         assert not repairs, f"{node} did not accept its files: {repairs}"
-        eventually_equal(lambda: node.status().get("cluster_version"), NEWEST_VERSION)
+    wait_for_newest_version(cluster)
     model.cluster_version = NEWEST_VERSION
     model.write(cluster.nodes[0])
     cluster.checkpoint()
@@ -42,6 +56,8 @@ def check_whole_and_writable(cluster, model):
 @cluster_case(MODES, RELEASES, all_placements=True, start=False)
 def cluster_opens(cluster, mode, release):
     check_whole_and_writable(cluster, unpack(release, mode, cluster))
+    for node in cluster.nodes:
+        assert_equal(node.status()["lifecycle"]["founding_id"], cluster.founding_id)
 
 
 @cluster_case(MODES, RELEASES, all_placements=True, start=False)
@@ -81,7 +97,7 @@ def name_with_two_types_opens(cluster, mode):
     eventually_equal(lambda: node.redis("DBSIZE"), 2)
 
 
-@cluster_case([V0_2], on="ap", size=1, start=False)
+@cluster_case(since(V0_2), on="ap", size=1, start=False)
 def sorted_run_opens(cluster, release):
     unpack(release, "sorted-run", cluster)
     node = cluster.nodes[0]
@@ -100,13 +116,57 @@ def sorted_run_opens(cluster, release):
 
 def backup_restores(cluster, mode, release):
     model = unpack(release, backup_name(release, mode), cluster)
-    for node in cluster.nodes:
-        cluster.run("restore-backup", "backup", *node.serve_flags())
+    restore_backup(cluster)
     check_whole_and_writable(cluster, model)
 
 
 cluster_case(["cp"], RELEASES, all_placements=True, start=False)(backup_restores)
-cluster_case(["ap"], [V0_2], all_placements=True, start=False)(backup_restores)
+cluster_case(["ap"], since(V0_2), all_placements=True, start=False)(backup_restores)
+
+
+@cluster_case([DEFAULT_CP, DEFAULT_AP], since(V0_3), ["directories", "backup"], start=False,
+              sample=lambda placement, _, source: (placement is DEFAULT_CP) == (source == "backup"))
+def switched_default_keyspace_opens(cluster, placement, release, source):
+    model = unpack(release, f"switched-{placement.mode}", cluster)
+    if source == "backup":
+        restore_backup(cluster)
+    cluster.start()
+    model.verify(cluster)
+    for node in cluster.nodes:
+        rule, = node.api("keyspaces")["keyspaces"]
+        assert_equal((rule["mode"], rule["consistency"]), (OTHER_MODE[cluster.mode], "quorum"))
+    wait_for_newest_version(cluster)
+    model.update(cluster.nodes[0], cluster.placements)
+    cluster.crash_and_restart()
+    model.verify(cluster)
+
+
+@cluster_case(["together", "n3_last", "n3_first", "backup"], on=DEFAULT_AP, start=False,
+              sample=lambda how: how in ("n3_last", "backup"))
+def expiry_rows_keep_their_meaning(cluster, how):
+    """ExpiryRows in make_fixtures.py describes the keys. n3 has missed deadlines and renewals."""
+    n1, n2, n3 = cluster.nodes
+    model = unpack(V0_3, "expiry-backup" if how == "backup" else "expiry", cluster)
+    if how == "backup":
+        restore_backup(cluster)
+    elif how != "together":
+        cluster.start(*([n1, n2] if how == "n3_last" else [n3, n2]))
+        cluster.wait_converged()
+    cluster.start()
+    model.verify(cluster)
+    wait_for_newest_version(cluster)
+    model.verify(cluster)
+    for node in cluster.nodes:  # it counts the hidden keys that still have rows
+        eventually_equal(lambda: node.redis("DBSIZE"), len(node.redis("KEYS", "*")))
+
+    expired = {key: DATA_TYPES[kind] for key in model.deleted
+               if (kind := key.split("/")[-1]) in DATA_TYPES}
+    assert len(expired) > 4 * len(DATA_TYPES)
+    for node, (key, kind) in zip(itertools.cycle(cluster.nodes), expired.items()):
+        node.redis(*command(kind.update, key, 7))
+        model.expect({key: key.split("/")[-1]}, [7])  # it starts empty and without a TTL
+    check_whole_and_writable(cluster, model)
+
 
 if __name__ == "__main__":
     main()

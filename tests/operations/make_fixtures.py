@@ -5,16 +5,24 @@ Every store has a checkpoint and later WAL records. n1 shut down gracefully; n2 
 """
 
 import json
+import re
 import subprocess
+import time
 
-from cluster import (AP_IN_CP, MODES, Cluster, Skip, case, cluster_case, eventually_equal, main,
-                     placements_of)
-from model import Model
-from old_release import ROOT, V0_1, release_of
+from cluster import (AP_IN_CP, DEFAULT_AP, DEFAULT_CP, MODES, Cluster, Skip, assert_equal, case,
+                     cluster_case, eventually_equal, main, placements_of, wait_until)
+from data_types import DATA_TYPES, command
+from model import FAR_DEADLINE_MS, Model, now_ms
+from old_release import ROOT, V0_1, V0_3, release_of
 
 # The hash fields that each generation writes. A page holds two fields, so generation 2 touches more
 # than the 8 MiB of the tree that a checkpoint may rewrite.
 RUN_GENERATIONS = {1: range(5000), 2: range(1, 5000, 2), 3: range(30)}
+OTHER_MODE = {"cp": "ap", "ap": "cp"}
+LARGE_SET = 20_000  # elements; their removal takes longer than a kill
+# The bytes that identify the state of an expiry row (ap/replica/moment.cc of release 0.3.0).
+EXPIRY_STATES = {"open": bytes(16) + b"\x10", "sealed": bytes(16) + b"\x11",
+                 "deleted": bytes(16) + b"\x12", "suspended": (2**52 + 1).to_bytes(8, "little")}
 
 
 def archive_path(release, name):
@@ -39,13 +47,28 @@ def running_release(cluster):
 
 
 def populated(cluster, release):
+    if release.cluster_version >= 3:
+        for node in cluster.nodes:
+            node.flags.append("--redis-redelivery=2s")
+        cluster.restart()
     model = Model(release.cluster_version)
     model.populate(cluster)
     return model
 
 
-def pack(release, name, cluster, model, files):
-    manifest = {"ports": [node.port for node in cluster.nodes], "model": vars(model)}
+def pop_without_acknowledging(cluster, release):
+    """A restart or a restore must push the element back."""
+    if release.cluster_version < 3:
+        return
+    prefix, = (x.prefix for x in cluster.placements if x.mode == "cp")
+    worker = cluster.worker = cluster.nodes[2].connect()  # it must stay open
+    worker.send_command("BRPOP", prefix + "list/no_ttl/shared", 0)
+    assert isinstance(worker.read_response(), list)
+    cluster.wait_converged()
+
+
+def pack(release, name, cluster, model, files, **facts):
+    manifest = {"ports": [node.port for node in cluster.nodes], "model": vars(model), **facts}
     (cluster.directory / "manifest.json").write_text(json.dumps(manifest))
     path = archive_path(release, name)
     path.parent.mkdir(parents=True, exist_ok=True)
@@ -63,11 +86,13 @@ def directories(cluster, mode):
     cluster.checkpoint()
     model.write(cluster.nodes[1])
     model.verify(cluster)
+    founding_id = cluster.nodes[0].status().get("lifecycle", {}).get("founding_id", "")
+    pop_without_acknowledging(cluster, release)
     # A leadership transfer would make 0.1.0 delete the TTLs of CP keyspaces.
     cluster.nodes[1].kill()
     cluster.nodes[2].kill()
     cluster.stop()
-    pack(release, mode, cluster, model, [node.name for node in cluster.nodes])
+    pack(release, mode, cluster, model, [x.name for x in cluster.nodes], founding_id=founding_id)
 
 
 def backup(mode):
@@ -76,6 +101,7 @@ def backup(mode):
         if release == V0_1 and mode == "ap":
             raise Skip("0.1.0 cannot back up an AP cluster")
         model = populated(cluster, release)
+        pop_without_acknowledging(cluster, release)
         cluster.nodes[0].cli("backup", "backup")
         if release == V0_1:  # it omits the keys of AP keyspaces from a backup
             model.keys = {key: entry for key, entry in model.keys.items()
@@ -116,9 +142,138 @@ def sorted_run(cluster):
     pack(release, "sorted-run", cluster, Model(), [node.name])
 
 
+def switched(cluster, _placement):
+    """The default keyspace has a default level, and has left the mode of the cluster."""
+    if (release := running_release(cluster)).cluster_version < 3:
+        raise Skip(f"{release} cannot switch the default keyspace")
+    node, model, mode = cluster.nodes[0], Model(release.cluster_version), cluster.mode
+    model.expect_keyspace("", OTHER_MODE[mode])
+    model.update(node, cluster.placements)
+    wait_until(lambda: node.cli("switch-mode", "--default", f"--mode={OTHER_MODE[mode]}",
+                                "--consistency=quorum"))
+    cluster.wait_ready()
+    model.update(node, cluster.placements)
+    model.verify(cluster)
+    node.cli("backup", "backup")
+    cluster.nodes[1].kill()
+    cluster.nodes[2].kill()
+    cluster.stop()
+    pack(release, f"switched-{mode}", cluster, model, ["backup", *(x.name for x in cluster.nodes)])
+
+
+class ExpiryRows:
+    """Brings an AP cluster of release 0.3.0 into every state of its expiry rows.
+
+    n3 is stopped before the deadlines, so the others cannot remove what expires. Each group has one
+    key per data type, which is named d/GROUP/TYPE.
+    """
+
+    def __init__(self, cluster):
+        self.cluster, self.model = cluster, Model(V0_3.cluster_version)
+        self.model.populate(cluster)  # TTLs that do not end, PERSIST and leases
+
+    def write(self, node, group, number, kinds=DATA_TYPES):
+        keys = {f"d/{group}/{kind}": kind for kind in kinds}
+        node.pipeline(command(DATA_TYPES[kind].update, key, number) for key, kind in keys.items())
+        return keys
+
+    def expire(self, node, keys, deadline):
+        assert_equal(node.pipeline(("PEXPIREAT", key, deadline) for key in keys), [1] * len(keys))
+        self.model.deleted += keys
+
+    def miss_deadlines_and_renewals(self):
+        n1, _, n3 = self.cluster.nodes
+        known, unknown, renewed, persisted, suspended = (
+            self.write(n1, group, 1)
+            for group in ("expired", "ttl_missed", "renewed", "persisted", "suspended"))
+        deadline = now_ms() + 6000
+        self.expire(n1, known | renewed | persisted | suspended, deadline)
+        lease = n1.api("lease_grant", ttl=6)["lease"]
+        n1.api("put", key="leased/expired", value="leased", lease=lease)
+        self.model.deleted.append("leased/expired")
+        self.cluster.checkpoint()
+        n3.kill()
+        self.expire(n1, unknown | self.write(n1, "key_missed", 1), deadline)
+        n1.pipeline([*(("PEXPIREAT", key, FAR_DEADLINE_MS) for key in renewed),
+                     *(("PERSIST", key) for key in persisted)])
+        self.model.expect(renewed, [1], FAR_DEADLINE_MS)
+        self.model.expect(persisted, [1])
+        assert now_ms() < deadline, "the machine is too slow"
+        self.model.verify(self.cluster)
+
+    def expire_in_a_partition(self, sealed, write_on_n2):
+        """n2 learns of the deadline too late, so that the nodes seal it after the heal."""
+        n1 = self.cluster.nodes[0]
+        self.cluster.wait_converged()
+        self.cluster.partition(n1)
+        self.expire(n1, sealed, now_ms() + 1000)
+        n1.redis("SET", "marker", marker := str(now_ms()))
+        time.sleep(3)
+        self.model.expect(write_on_n2(), [2])
+        self.model.strings["marker"] = marker
+        self.cluster.heal()
+        while self.cluster.nodes[1].redis("GET", "marker") != marker:
+            pass
+
+    def seal(self):
+        n1, n2, _ = self.cluster.nodes
+        kinds = [kind for kind in DATA_TYPES if kind != "min"]  # MIN.SET 2 would not write
+        self.expire_in_a_partition(self.write(n1, "sealed", 1) | self.write(n1, "survived", 1),
+                                   lambda: self.write(n2, "survived", 2, kinds))
+        self.model.verify(self.cluster)
+
+    def crash_during_removals(self):
+        n1, n2, _ = self.cluster.nodes
+        for key in ("d/large_sealed/set", "d/large_deleted/set"):
+            n1.redis("SADD", key, *range(LARGE_SET))
+        self.model.deleted.append("d/large_deleted/set")
+        self.expire_in_a_partition(["d/large_sealed/set"],
+                                   lambda: self.write(n2, "large_sealed", 2, ["set"]))
+        n1.redis("DEL", "d/large_deleted/set")
+        self.cluster.kill()
+
+    def suspend(self):
+        """n3 cannot verify its clock, so a write suspends the TTL of an expired key."""
+        n3 = self.cluster.nodes[2]
+        n3.start()
+        wait_until(lambda: n3.redis("GET", "probe") is None, "n3 to serve")
+        kinds = ["counter", "hash", "set", "zset", "list"]
+        self.model.expect(self.write(n3, "suspended", 2, kinds), [2])
+        n3.kill()
+
+    def check_stored(self, node, **states):
+        """Checks the expiry row of each group's set in a copy of the node's directory."""
+        with Cluster("ap", size=1, start=False) as copy:
+            copy.run("restore-backup", f"--from-data-dir={node.copy_data()}",
+                     *copy.nodes[0].serve_flags())
+            rows = (copy.nodes[0].data / "base.lmdb").read_bytes()
+        for group, state in states.items():
+            name = b"\xff\xff\0\1ed/%s/set" % group.encode()
+            assert re.search(b"(?s)%s.{8,32}%s" % (name, EXPIRY_STATES[state]), rows), (node, group)
+
+
+def expiry_rows(cluster):
+    if running_release(cluster) != V0_3:
+        raise Skip("this fixture describes the expiry of 0.3.0")
+    rows = ExpiryRows(cluster)
+    rows.miss_deadlines_and_renewals()
+    rows.seal()
+    cluster.nodes[0].cli("backup", "backup")
+    pack(V0_3, "expiry-backup", cluster, rows.model, ["backup"])
+    rows.crash_during_removals()
+    rows.suspend()
+    n1, _, n3 = cluster.nodes
+    rows.check_stored(n1, expired="open", ttl_missed="open", key_missed="open", sealed="sealed",
+                      large_sealed="sealed", large_deleted="deleted")
+    rows.check_stored(n3, expired="open", renewed="open", persisted="open", suspended="suspended")
+    pack(V0_3, "expiry", cluster, rows.model, [node.name for node in cluster.nodes])
+
+
 if __name__ == "__main__":
     cluster_case(MODES, all_placements=True)(directories)
     case(MODES)(backup)
     cluster_case(MODES, size=1)(two_types)
     cluster_case(on="ap", size=1)(sorted_run)
+    cluster_case([DEFAULT_CP, DEFAULT_AP])(switched)
+    cluster_case(on=DEFAULT_AP)(expiry_rows)
     main(jobs=3)

@@ -13,6 +13,9 @@ LEASE_TTL = 1_500_000_000
 # A relative TTL starts on the Raft log's clock, which can trail the client's.
 CLOCK_TOLERANCE_MS = 2000
 READER = ("reader", "reader-password")
+# An AP keyspace with the settings that cluster version 3 added.
+CONFIGURED, SETTINGS = "configured/", {"consistency": "quorum", "scripts": "write"}
+SET_SCRIPT = "return redis.call('SET', KEYS[1], ARGV[1])"
 UNMODELLED = "/load/"  # load.py checks the keys that contain this
 
 
@@ -32,6 +35,7 @@ class Model:
         self.round = 0
         self.keys = {}  # key: {type, rounds, deadline: [earliest, latest], drifts_since}
         self.strings = {}  # key: value
+        self.streams = {}  # key: the rounds that added an entry, which is pending in a group
         self.deleted = []
         self.leases = {}  # ID: attached key
         self.users = {}  # name: roles
@@ -50,6 +54,10 @@ class Model:
         if len(self.rules) > 1:
             node.cli("keyspace", "create", "hashes/", "--mode=cp", "--types=hash")
             self.expect_keyspace("hashes/", "cp", "hash")
+            if self.cluster_version >= 3:
+                node.cli("keyspace", "create", CONFIGURED, "--mode=ap",
+                         *(f"--{name}={value}" for name, value in SETTINGS.items()))
+                self.expect_keyspace(CONFIGURED, "ap")
             cluster.wait_ready()
         node.api("user_add", user=READER[0], password=READER[1])
         self.users[READER[0]] = []
@@ -71,6 +79,8 @@ class Model:
                 removals.append(command(undo, key, entry["rounds"].pop(0)))
         node.pipeline(removals)
         self.update(node, node.cluster.placements)
+        if self.cluster_version >= 3:
+            self._write_streams_and_scripts(node)
         self._replace_role(node)
         self._replace_lease(node)
 
@@ -91,6 +101,13 @@ class Model:
                 entry["rounds"].append(self.round)
                 entry["deadline"] = deadline
                 entry["drifts_since"] = start if drifts and deadline[0] > 0 else None
+
+    def expect(self, keys, rounds, deadline=-1):
+        """Records keys that the caller has written. `keys` maps each name to its type."""
+        self.deleted = [key for key in self.deleted if key not in keys]
+        for key, kind in keys.items():
+            self.keys[key] = {"type": kind, "rounds": list(rounds), "deadline": [deadline] * 2,
+                              "drifts_since": None}
 
     def delete(self, node, keys):
         node.pipeline(["DEL", key] for key in keys)
@@ -147,6 +164,19 @@ class Model:
             node.pipeline(["PERSIST", key] for key in keys)
         return [-1, -1]
 
+    def _write_streams_and_scripts(self, node):
+        prefixes = [x.prefix for x in node.cluster.placements if x.mode == "cp"]
+        for key in (prefix + "stream" for prefix in prefixes):
+            if key not in self.streams:
+                node.redis("XGROUP", "CREATE", key, "group", 0, "MKSTREAM")
+            node.pipeline([("XADD", key, self.round, "round", self.round),
+                           ("XREADGROUP", "GROUP", "group", "worker", "STREAMS", key, ">")])
+            self.streams.setdefault(key, []).append(self.round)
+        for prefix in prefixes + [CONFIGURED] * (CONFIGURED in self.rules):
+            key = f"{prefix}script/{self.round}"
+            wait_until(lambda: node.redis("EVAL", SET_SCRIPT, 1, key, "scripted"), "a quorum")
+            self.strings[key] = "scripted"
+
     def _replace_role(self, node):
         """Keeps the first role and the newest one."""
         if len(self.roles) > 1:
@@ -173,6 +203,9 @@ class Model:
 
     def _matches(self, node):
         assert_equal(keyspace_rules(node), self.rules)
+        if CONFIGURED in self.rules:
+            rule, = (x for x in node.api("keyspaces")["keyspaces"] if x["prefix"] == CONFIGURED)
+            assert_equal({name: rule.get(name) for name in SETTINGS}, SETTINGS)
         for compare in (self._compare_names, self._compare_values, self._compare_deadlines):
             found = list(compare(node))
             prefixes = sorted({difference.split("/")[0] for difference in found})
@@ -186,13 +219,17 @@ class Model:
 
     def _compare_names(self, node):
         listed = {key for key in node.redis("KEYS", "*") if UNMODELLED not in key}
-        expected = {*self.keys, *self.strings}
+        expected = {*self.keys, *self.strings, *self.streams}
         yield from (f"{key} is missing" for key in sorted(expected - listed))
         yield from (f"{key} must not be listed" for key in sorted(listed - expected))
 
     def _compare_values(self, node):
         reads = [(["GET", key], str, value) for key, value in self.strings.items()]
         reads += [(["PTTL", key], int, -2) for key in self.deleted]
+        for key, rounds in self.streams.items():
+            reads.append((["XRANGE", key, "-", "+"], list,
+                          [[f"{number}-0", ["round", str(number)]] for number in rounds]))
+            reads.append((["XPENDING", key, "group"], lambda x: x[0], len(rounds)))
         for key, entry in self.keys.items():
             kind = DATA_TYPES[entry["type"]]
             reads.append((command(kind.read, key), kind.decode, kind.expected(entry["rounds"])))

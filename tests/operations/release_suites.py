@@ -12,7 +12,7 @@ from xml.etree import ElementTree
 
 import old_release
 from cases import case, main, options
-from old_release import ROOT, V0_1, V0_2
+from old_release import ROOT, V0_1, V0_2, V0_3
 from release_exceptions import CORRECTIONS, is_about_wording
 
 COMMON = """ap_users_process ap_watch_process as_etcd auth_process command_line conflicts_process
@@ -22,8 +22,12 @@ COMMON = """ap_users_process ap_watch_process as_etcd auth_process command_line 
 # The directory and the files of the tests that start the executable.
 DOCTESTS = {V0_1: ("node", COMMON),
             V0_2: ("app", [*COMMON, "arguments_process", "service_notify_process"])}
-SCRIPTS = """auth backup bench check client counters etcd_api etcd_settings figures http lists
-    members permissions redis_server replay text workloads""".split()
+DOCTESTS[V0_3] = DOCTESTS[V0_2]
+# The scripts in tests/operations that use the executable as a client or an operator does.
+SCRIPTS = {V0_2: """auth backup bench check client counters etcd_api etcd_settings figures http
+    lists members permissions redis_server replay text workloads""".split()}
+SCRIPTS[V0_3] = SCRIPTS[V0_2] + """default_switch etcd_operator keyspace_commands levels lua pubsub
+    redelivery redis_cli redis_guards scripts sentinel streams""".split()
 
 building = threading.Lock()
 
@@ -101,7 +105,6 @@ def doctest(release, suite):
     compare_with_exceptions(release, suite, failures)
 
 
-@case([V0_2], SCRIPTS)
 def script(release, suite):
     with building:
         path = corrected_source(release) / "tests" / "operations" / f"{suite}_test.py"
@@ -112,6 +115,8 @@ def script(release, suite):
     compare_with_exceptions(release, suite, [f"{name}: {text}" for name, text in failures])
 
 
+for known, suites in SCRIPTS.items():
+    case([known], suites)(script)
 for known, (_, suites) in DOCTESTS.items():
     case([known], suites)(doctest)
 

@@ -163,7 +163,7 @@ def rolling_update(mode):
     check_under_load(mode, options.program, lambda cluster: cluster.roll_out(options.program))
 
 
-@case([V0_2], MODES, sample=lambda *_: False)
+@case(old_release.since(V0_2), MODES, sample=lambda *_: False)
 def rolling_update_from(release, mode):
     check_under_load(mode, old_release.program(release),
                      lambda cluster: cluster.roll_out(options.program))

@@ -76,7 +76,7 @@ def a_read_repairs_only_the_corrupted_store(cluster, placement):
 @case([None, *old_release.RELEASES], sample=lambda release: release is None)
 def a_salvaged_increment_counts_once_beside_an_old_copy(release):
     """A given release must open the rebuilt stores afterwards."""
-    hold = [f"--max-cluster-version={release.cluster_version}"] if release else []
+    hold = old_release.hold(release.cluster_version) if release else []
     with Cluster.of(DEFAULT_AP, flags=[SCRUB, *hold]) as cluster:
         node, *others = cluster.nodes
 

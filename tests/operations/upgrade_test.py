@@ -1,7 +1,7 @@
 """Upgrades clusters under load with deploy/rolling-upgrade.
 
 The cases that name a release run that release itself (see old_release.py). The sample omits them.
-In the other cases, PROGRAM with --max-cluster-version=1 or 2 is the old version.
+In the other cases, PROGRAM with a lower --max-cluster-version is the old version.
 """
 
 import re
@@ -13,11 +13,9 @@ from cluster import (CP_IN_AP, DEADLINE, MODES, NEWEST_VERSION, PLACEMENTS, Clus
                      placements_of)
 from load import Load
 from model import Model
-from old_release import RELEASES, V0_1, V0_2
+from old_release import RELEASES, V0_1, V0_2, hold, since
 
 SCRIPT = old_release.ROOT / "deploy" / "rolling-upgrade"
-HOLD = ["--max-cluster-version=1"]
-HOLD_2 = ["--max-cluster-version=2"]  # keeps a rollback to 0.2.0 possible
 
 
 def rolling_upgrade(cluster, restart, *flags, error=None):
@@ -79,9 +77,9 @@ def upgrade_under_load(mode, auth, old_program, old_flags, old_version, new_flag
             model.verify(cluster)
             assert_equal(versions(cluster), [old_version] * 3)
 
-            if old_version == 2:  # a rollback stays possible after the last member is upgraded
-                rolling_upgrade(cluster, install(options.program, HOLD_2))
-                assert_equal(versions(cluster), [2, 2, 2])
+            if old_version >= 2:  # a rollback stays possible after the last member is upgraded
+                rolling_upgrade(cluster, install(options.program, hold(old_version)))
+                assert_equal(versions(cluster), [old_version] * 3)
                 write_and_verify(last)
                 old(second)
                 cluster.wait_ready()
@@ -103,14 +101,11 @@ def upgrade_under_load(mode, auth, old_program, old_flags, old_version, new_flag
         print("background writes:", {x: load.count(x) for x in ("ok", "failed", "unknown")})
 
 
-@case(MODES)
-def from_version_1(mode):
-    upgrade_under_load(mode, mode == "cp", options.program, HOLD, 1)
-
-
-@case(MODES, sample=lambda *_: False)
-def from_version_2(mode):
-    upgrade_under_load(mode, mode == "ap", options.program, HOLD_2, 2)
+@case(range(1, NEWEST_VERSION), MODES,
+      sample=lambda version, mode: version == 1 or (version, mode) == (NEWEST_VERSION - 1, "ap"))
+def from_version(version, mode):
+    auth = (mode == "cp") == (version % 2 == 1)
+    upgrade_under_load(mode, auth, options.program, hold(version), version)
 
 
 @case(RELEASES, MODES, ["no_auth", "auth"], sample=lambda *_: False)
@@ -122,34 +117,35 @@ def from_release(release, mode, auth):
                        release.cluster_version, flags)
 
 
-@case([V0_2], MODES, sample=lambda *_: False)
+@case(since(V0_2), MODES, sample=lambda *_: False)
 def wiped_nodes_join_an_old_cluster(release, mode):
     """Every member restarts with the new version on an empty directory."""
     old_program = old_release.program(release)
     with Cluster(mode, placements_of(mode), program=old_program) as cluster:
         eventually_equal(lambda: versions(cluster), [release.cluster_version] * 3)
-        model, load = Model(), Load(cluster.placements)
+        model, load = Model(release.cluster_version), Load(cluster.placements)
+        founding_id = cluster.nodes[0].status().get("lifecycle", {}).get("founding_id", "")
         model.populate(cluster)
         for node in cluster.nodes:
-            # The old release does not hand over its writes, so the load avoids this node.
+            # Release 0.2.0 does not hand over its writes, so the load avoids this node.
             load.verify(cluster)
             with load.on(*cluster.others(node)):
                 node.wipe()
-                node.program, node.flags = options.program, HOLD_2
+                node.program, node.flags = options.program, hold(release.cluster_version)
                 node.start()
                 node.wait_ready()
                 model.verify_now(node)
                 model.write(node)
                 model.verify(cluster)
-        assert_equal([x.status()["lifecycle"]["founding_id"] for x in cluster.nodes], [""] * 3)
+        assert_equal({x.status()["lifecycle"]["founding_id"] for x in cluster.nodes}, {founding_id})
         check_rollback(cluster, old_program, model, load)
 
 
-@case([V0_2], MODES, sample=lambda *_: False)
+@case(since(V0_2), MODES, sample=lambda *_: False)
 def new_cluster_rolls_back(release, mode):
     old_program = old_release.program(release)
-    with Cluster(mode, placements_of(mode), flags=HOLD_2) as cluster:
-        model = Model()
+    with Cluster(mode, placements_of(mode), flags=hold(release.cluster_version)) as cluster:
+        model = Model(release.cluster_version)
         model.populate(cluster)
         check_rollback(cluster, old_program, model, Load(cluster.placements))
 
@@ -158,7 +154,7 @@ def check_rollback(cluster, old_program, model, load):
     """The old release opens directories that the new version created, and the reverse."""
     with load.on(*cluster.nodes):
         for program in (old_program, options.program):
-            rolling_upgrade(cluster, install(program, HOLD_2))
+            rolling_upgrade(cluster, install(program, hold(model.cluster_version)))
             model.write(cluster.nodes[0])
             model.verify(cluster)
     load.verify(cluster)
