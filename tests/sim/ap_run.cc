@@ -22,11 +22,13 @@
 #include "tests/sim/history_check.h"
 #include "tests/sim/keyspace_users.h"
 #include "tests/sim/large_hashes.h"
+#include "tests/sim/lease_renewals.h"
 #include "tests/sim/list_queue.h"
 #include "tests/sim/listeners.h"
 #include "tests/sim/oversized_writer.h"
 #include "tests/sim/quorum_sequences.h"
 #include "tests/sim/refused_writes.h"
+#include "tests/sim/renewals.h"
 #include "tests/sim/restart_check.h"
 #include "tests/sim/salvage_oracle.h"
 #include "tests/sim/script_users.h"
@@ -101,6 +103,8 @@ class ApRun {
     causal_reads_.start();
     refused_writes_.start();
     sequences_.start();
+    renewals_.start();
+    lease_renewals_.start();
     replacer_.start();
     duplicates_.start();
     backups_.start();
@@ -115,11 +119,14 @@ class ApRun {
     replacer_.finish();
     stop_clients();
     check_convergence();
+    lease_renewals_.verify(members_);
+    renewals_.verify(members_);
     if (cluster_.options.keyspaces) keyspace_users_.verify(members_, kConvergeWithin);
     finish_watchers();
     check_accounts();
     refused_writes_.verify(members_);
     sequences_.verify(members_);
+    renewals_.remove_keys(members_);
     list_queue_.verify(members_);
     scripts_.verify(members_);
     large_hashes_.verify(members_);
@@ -189,7 +196,8 @@ class ApRun {
             return each.running() && each.idle() && each.machine()->knows_keyspaces();
           });
           return idle && cluster_.clients.open() == 0 && !sessions_.has_open_requests() &&
-                 refused_writes_.idle() && sequences_.idle() &&
+                 refused_writes_.idle() && sequences_.idle() && renewals_.idle() &&
+                 lease_renewals_.idle() &&
                  oracle_.converged(!cluster_.faults->disks_were_lost() &&
                                    !cluster_.faults->books_were_lost());
         },
@@ -403,6 +411,8 @@ class ApRun {
   CausalReads causal_reads_;
   RefusedWrites refused_writes_{cluster_};
   QuorumSequences sequences_{cluster_};
+  Renewals renewals_{cluster_};
+  LeaseRenewals lease_renewals_{cluster_};
   DiskReplacer replacer_{cluster_};
   DuplicateRunner duplicates_{cluster_};
   std::vector<int> members_;

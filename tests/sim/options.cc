@@ -38,6 +38,7 @@ constexpr Flag kOptionFlags[] = {
     {"isolate", &Options::isolate, 0.45, 0.45},
     {"keyspaces", &Options::keyspaces, 0.3, 0.15},
     {"late", &Options::late, 0.5, 0.5},
+    {"leases", &Options::leases, 0, 0.15},
     {"levels", &Options::levels, 0.15, 0.15},
     {"members", &Options::members, 0.25, 0.25},
     {"moves", &Options::moves, 0.3, 0},
@@ -47,6 +48,7 @@ constexpr Flag kOptionFlags[] = {
     {"orphaned_ttls", &Options::orphaned_ttls, 0.15, 0},
     {"pause", &Options::pause, 0.45, 0.45},
     {"refusals", &Options::refusals, 0.3, 0.4},
+    {"renewals", &Options::renewals, 0, 0.5},
     {"replace", &Options::replace, 0.15, 0.15},
     {"restart", &Options::restart, 0.45, 0.45},
     {"restored", &Options::restored, 0.15, 0.15},
@@ -215,7 +217,7 @@ Options draw_options(Mode mode, std::uint64_t seed, const Overrides& overrides) 
   if (o.members) o.spares = cp ? 2 : draw.one_of("spares", {1, 2});
   o.old_version = static_cast<ClusterVersion>(
       draw.between("old_version", 1, number_of(ClusterVersion::kNewest) - 1));
-  if (o.levels || (!cp && ((o.salvage_crash && o.damage) || o.scripts))) {
+  if (o.levels || (!cp && ((o.salvage_crash && o.damage) || o.scripts || o.leases))) {
     o.chaos = draw.between("chaos", 2, 6) * kSecond;
   } else {
     o.chaos = cp ? draw.between("chaos", 3, 10) * kSecond

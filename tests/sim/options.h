@@ -92,6 +92,8 @@ struct Options {
   bool orphaned_ttls = false;  // an inner keyspace rewrites keys with orphaned TTLs
   bool refusals = false;       // refused_writes.h
   bool sequences = false;      // AP: quorum_sequences.h
+  bool renewals = false;       // AP: renewals.h
+  bool leases = false;         // AP: lease_renewals.h
   int spares = 0;          // machines beyond the first members
   bool backups = false;    // CP: somebody takes them
   bool auth = false;       // CP: some keys are guarded, and who may do what changes
