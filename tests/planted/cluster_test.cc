@@ -249,7 +249,7 @@ TEST_CASE("cluster mutants: quorums overlap") {
 TEST_CASE("cluster mutants: a write at quorum reads first") {
   check_scenario_catches(ap::mutants::blind_overwrite, write_meets_lagging_replica);
   check_scenario_catches(ap::mutants::held_retry_refused, retry_waits_beside_first_attempt);
-  check_scenario_catches(ap::mutants::held_write_meets_fence, quorum_requests_cross_switches);
+  check_scenario_catches(ap::mutants::held_write_meets_fence, reading_write_meets_fence);
 }
 
 TEST_CASE("cluster mutants: a request waits only for a quorum that is possible") {

@@ -9,6 +9,7 @@
 #include <string>
 #include <string_view>
 #include <utility>
+#include <vector>
 
 #include "engine/write_timeout.h"
 #include "tests/sim/quiet_cluster.h"
@@ -73,6 +74,34 @@ inline std::string retry_waits_beside_first_attempt() {
   world.cluster.wait(10 * kSecond);
   REQUIRE(world.has_key(0, kLevelPut.key));
   return retry == Outcome::kUnknown ? "" : "the outcome of the retry is not unknown";
+}
+
+// A write begins its read during a switch to CP mode, and gets its votes behind the fence.
+inline std::string reading_write_meets_fence() {
+  using enum KeyspaceRequest::Action;
+  std::optional<Reply> reply;
+  std::vector<std::pair<int, node::PeerMessage>> votes;
+  Options options;
+  options.delay_min = options.delay_max = 20 * kMillisecond;
+  QuietCluster world(Mode::kAp, 3, options);
+  SimNode& node = world.cluster.node(0);
+  REQUIRE(world.insist(0, QuietCluster::change(kConfigure, "", Mode::kCp)));  // starts the log
+  world.cluster.wait(2 * kSecond);
+  REQUIRE(world.insist(0, QuietCluster::change(kSwitch, "", Mode::kCp)));
+  const auto is_fenced = [&] { return node.machine()->rules().own().fenced; };
+  REQUIRE(!is_fenced());
+  world.cluster.net->drop = [&](int from, int, const node::PeerMessage& message) {
+    const auto* gossip = std::get_if<ap::Message>(&message);
+    if (gossip == nullptr || !std::holds_alternative<ap::QuorumVote>(gossip->body)) return false;
+    votes.emplace_back(from, message);
+    return true;
+  };
+  node.submit(request_at("quorum", kLevelPut), [&](Reply&& given) { reply = std::move(given); });
+  REQUIRE(world.cluster.within(2 * kSecond, [&] { return is_fenced() && !votes.empty(); }));
+  world.cluster.net->drop = nullptr;
+  for (auto& [from, vote] : votes) node.deliver(from, std::move(vote));
+  world.cluster.wait(5 * kSecond);
+  return reply && reply->outcome == Outcome::kOk ? "" : "the write is not acknowledged";
 }
 
 // One of two holders loses its disk, and is filled by the member that lacks the write.

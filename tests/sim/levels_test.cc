@@ -159,6 +159,7 @@ TEST_CASE("levels: quorums overlap after a rebuild, removals and an exclusion") 
 
 TEST_CASE("levels: no request at quorum fails during a switch on a healthy cluster") {
   CHECK(quorum_requests_cross_switches() == "");
+  CHECK(reading_write_meets_fence() == "");
 }
 
 TEST_CASE("levels: a quorum that needs a rebuilt peer fails at once, until the peer recovers") {
