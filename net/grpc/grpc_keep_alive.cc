@@ -16,7 +16,7 @@ void GrpcKeepAlive::take(ByteView message) {
     const auto waiting = asked.lock();
     if (!waiting) return;
     waiting->answered = true;
-    if (reply.outcome == Outcome::kOk) {
+    if (reply.outcome == Outcome::kOk || reply.outcome == Outcome::kOkLocal) {
       encode_etcd_reply(GrpcMethod::kLeaseKeepAlive, reply, waiting->message);
     } else {
       waiting->wrong = {grpc_status_of(reply.outcome, reply.reason).code, grpc_message_of(reply),

@@ -32,7 +32,8 @@ void RequestMetrics::finish(const RequestSample& sample, const Reply& reply, Mic
     const net::GrpcCode code = net::grpc_status_of(reply.outcome, reply.reason).code;
     if (code == net::GrpcCode::kUnavailable) totals_.unavailable_writes += sample.count;
   }
-  if (sample.grants_lease && reply.outcome == Outcome::kOk) totals_.leases_granted += sample.count;
+  const bool applied = reply.outcome == Outcome::kOk || reply.outcome == Outcome::kOkLocal;
+  if (sample.grants_lease && applied) totals_.leases_granted += sample.count;
   if (reply.outcome == Outcome::kFailed) totals_.failed += sample.count;
   if (reply.outcome == Outcome::kUnknown) totals_.unknown += sample.count;
   counts_[{sample.op, reply.outcome, reply.reason}] += sample.count;

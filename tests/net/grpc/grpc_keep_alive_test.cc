@@ -55,6 +55,16 @@ TEST_CASE("grpc keep-alive: a reply for each request, in their order, whatever t
   CHECK(replies[1].ends_with(reply_of(8, 60)));
 }
 
+TEST_CASE("grpc keep-alive: a renewal with the outcome ok-local gets its reply") {
+  Keeping keeping;
+  keeping.handler.forced = succeeded(LeaseKeepAliveResult{7, 60});
+  keeping.handler.forced->outcome = Outcome::kOkLocal;
+  const auto frames = keeping.ask(sign_of_life(7));
+  REQUIRE(replies_in(frames).size() == 1);
+  CHECK(replies_in(frames)[0].ends_with(reply_of(7, 60)));
+  CHECK(status_of(frames, 1).empty());
+}
+
 TEST_CASE("grpc keep-alive: a lease that is not there has a time to live of nothing") {
   Keeping keeping;
   const auto frames = keeping.ask(sign_of_life(0));
