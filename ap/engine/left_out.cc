@@ -3,6 +3,8 @@
 #include <cstdint>
 #include <utility>
 
+#include "ap/replica/expiry_mark.h"
+
 namespace capstan::ap {
 namespace {
 
@@ -25,6 +27,9 @@ std::string outline_of(const Cell& cell) {
   outline.tag = cell.tag;
   outline.deletes = cell.deletes;
   outline.counter = cell.visible_counter();
+  if (cell.marked && !cell.live() && (has_hidden_register(cell) || cell.counter.live())) {
+    outline.version = kOutlineExpired;
+  }
   return encode_cell(outline);
 }
 

@@ -20,6 +20,10 @@ namespace capstan::ap {
 // stands.
 std::string outline_of(const Cell& cell);
 
+// The version of an outline. It is 0 in all other cases.
+inline constexpr std::uint64_t kOutlineExpired = 1;  // a tentative expiry hides the row
+inline constexpr std::uint64_t kOutlineRenewed = 2;  // an excluded member has reported it since
+
 // Is there anything in it that a copy with this vector had not seen?
 bool is_beyond(const Cell& cell, const VersionVector& cut);
 

@@ -39,7 +39,8 @@ LeftOutExpiry::LeftOutExpiry(const Replicas& replicas, const std::string& key,
   const Cell ours = cell_or_empty(replicas.rows.get(Space::kCell, key));
   const Cell theirs = cell_or_empty(key_outline);
   const bool wins = ours.has_register() && !in_cut(ours.tag.dot) && ours.tag > theirs.tag;
-  const Dot content = content_of(wins || !key_outline ? ours : theirs);
+  const bool is_expired_there = theirs.version != 0 && theirs.tag == ours.tag;
+  const Dot content = content_of(wins || !key_outline || is_expired_there ? ours : theirs);
 
   const Siblings own = cell_or_empty(replicas.rows.get(Space::kCell, expiry_name(key))).siblings;
   Siblings others = expiry_outline ? decode_cell(*expiry_outline).siblings : own;
@@ -60,6 +61,9 @@ LeftOutExpiry::LeftOutExpiry(const Replicas& replicas, const std::string& key,
       deadline_among(applicable_expiries(moments_of(merged.siblings), content));
   saved_ = deadline > replicas.now_ms;
   if (saved_) deadline_ = deadline;
+  is_kept_ =
+      saved_ && own.live() && !applicable_expiries(moments_of(merged.siblings), content).empty();
+  has_own_time_ = std::ranges::any_of(own.all(), unreported);
   std::vector<Moment> times = applicable_expiries(moments_of(own), content_of(ours));
   if (deadline_among(times) <= replicas.now_ms) ended_ = std::move(times);
   // The log removes the key itself if the other members had the same deadline.

@@ -49,6 +49,10 @@ class LeftOutExpiry {
   // Such a row as its deletion. nullopt: the other members' contents are not affected.
   std::optional<Cell> after_expiry(Cell cell) const;
 
+  // Whether a deadline or PERSIST keeps the key alive, and whether only the excluded member had it.
+  bool is_kept() const { return is_kept_; }
+  bool is_kept_only_here() const { return is_kept_ && has_own_time_; }
+
   // Whether the excluded member has expired the key tentatively, and holds nothing of it now.
   bool is_hidden() const { return is_hidden_; }
   // A row of the key without its marks (ap/replica/expiry_mark.h). The marks remove what the other
@@ -62,7 +66,7 @@ class LeftOutExpiry {
   std::int64_t deadline_ = kNever;
   bool is_news_ = false, others_had_deadline_ = false, has_orphaned_deadline_ = false;
   bool saved_ = false;  // by a later deadline of the other members
-  bool ends_for_others_ = false;
+  bool ends_for_others_ = false, is_kept_ = false, has_own_time_ = false;
   bool is_hidden_ = false, marks_reach_others_ = false, is_renewed_ = false;
 };
 

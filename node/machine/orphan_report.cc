@@ -38,7 +38,9 @@ class OrphanReport::Batch {
     const ap::LeftOutExpiry& expiry = expiry_of(key);
     const bool is_hidden = cell.marked && !cell.live();
     if (!is_hidden && !expiry.removes(name, cell)) {
-      if (unreported) add_cell(name, expiry.unmarked(cell), false);
+      if (!add_renewed(name, cell, expiry) && unreported) {
+        add_cell(name, expiry.unmarked(cell), false);
+      }
     } else if (log_.row(name) && !log_.changed_since_switch(rule_, key)) {
       if (is_hidden && expiry.marks_reach_others()) add_cell(name, expiry.unmarked(cell), true);
       const auto deleted = is_hidden ? std::nullopt : expiry.after_expiry(expiry.unmarked(cell));
@@ -84,6 +86,28 @@ class OrphanReport::Batch {
     const auto outline = [this](ByteView marker) { return log_.outline(rule_, marker); };
     return ap::is_defeated(replicas_.rows, name) ||
            ap::is_defeated_by_outline(name, replicas_.seen, outline);
+  }
+
+  // Reports a row that has expired for the other members although this one has renewed its key.
+  // After the switch, an expiry looks like a delete, so an operator must decide.
+  bool add_renewed(const std::string& name, const ap::Cell& cell, const ap::LeftOutExpiry& expiry) {
+    if (!expiry.is_kept() || !cell.live() || log_.row(name) || mutants::orphan_renewal_dropped) {
+      return false;
+    }
+    if (cell.has_register() && !replicas_.cut.covers(cell.tag.dot)) return false;
+    const std::optional<std::string> outline = log_.outline(rule_, name);
+    const ap::Cell theirs = outline ? ap::decode_cell(*outline) : ap::Cell();
+    const bool expired_before = theirs.version == ap::kOutlineExpired;
+    const bool gone_after = expiry.is_kept_only_here() && expiry.others_had_deadline() &&
+                            theirs.version == 0 && (outline ? theirs.live() : cell.has_register());
+    if ((outline && theirs.tag != cell.tag) || (!expired_before && !gone_after)) return false;
+    if (loses_to_removal(name, cell)) return false;
+    add({.member = step_.copy.member, .name = name, .value = ap::text_of(cell)});
+    if (gone_after) step_.gone.push_back(name);
+    ap::Cell reported = ap::decode_cell(ap::outline_of(cell));
+    reported.version = ap::kOutlineRenewed;
+    add_outline(name, ap::encode_cell(reported));
+    return true;
   }
 
   void add_cell(const std::string& name, const ap::Cell& cell, bool expired) {

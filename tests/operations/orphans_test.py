@@ -101,6 +101,37 @@ def concurrent_ttls_resolve_as_in_ap_mode(cluster, how):
     assert_equal(differences(), [])
 
 
+@cluster_case(["before", "after"], on=AP_IN_CP)
+def an_excluded_member_reports_the_keys_that_it_has_renewed(cluster, expiry):
+    """The other members expire the keys before or after the switch."""
+    n1, _, n3 = cluster.nodes
+    keys = ["a/hash", "a/set", "a/counter", "a/string", "a/persisted", "a/deleted"]
+    run(n1, """HSET a/hash f v; SADD a/set m; INCRBY a/counter 3; SET a/string v;
+               SET a/persisted v; SET a/deleted v""")
+    ttl = 5 if expiry == "before" else 10
+    n1.pipeline([("EXPIRE", key, ttl) for key in keys])
+    deadline = time.monotonic() + ttl
+    cluster.wait_converged()
+    cluster.partition(n3)
+    assert_equal(n3.pipeline([("EXPIRE", key, LONG) for key in keys]), [1] * len(keys))
+    n3.redis("PERSIST", "a/persisted")
+    n1.redis("DEL", "a/deleted")
+    if expiry == "after":
+        switch_without(cluster, n3)
+    time.sleep(max(deadline + 2 - time.monotonic(), 0))
+    if expiry == "before":
+        switch_without(cluster, n3)
+    heal_and_wait_for_report(cluster)
+    listed = n1.cli("keyspace", "orphans", "a/", "--plain").stdout.splitlines()
+    written = {fields[1].split()[0] for fields in (line.split("\t") for line in listed)
+               if fields[2] == "written"}
+    assert_equal(written, set(keys) - {"a/deleted"})
+    if expiry == "before":
+        n1.cli("keyspace", "merge-orphans", "a/")
+        assert_equal([(contents(n1, key), ttl_of(n1, key)) for key in keys],
+                     [("f v", LONG), ("m", LONG), ("3", LONG), ("v", LONG), ("v", -1), (None, -2)])
+
+
 @cluster_case(on=AP_IN_CP)
 def a_merge_sees_what_happened_after_the_report(cluster):
     n1, _, n3 = cluster.nodes

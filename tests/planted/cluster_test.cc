@@ -142,6 +142,7 @@ TEST_CASE("cluster mutants: a change to another member's orphan is reported") {
                          [] { return excluded_member_changes_orphan(false); });
   check_scenario_catches(node::mutants::orphan_persist_dropped,
                          [] { return excluded_member_changes_orphan(true); });
+  check_scenario_catches(node::mutants::orphan_renewal_dropped, excluded_member_has_renewed_key);
 }
 
 TEST_CASE("cluster mutants: a removal wins across a switch") {

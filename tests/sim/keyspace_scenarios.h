@@ -365,6 +365,31 @@ inline std::string additions_lose_during_switch(const std::string& prefix) {
   return "";
 }
 
+// An excluded member has renewed a key, which expires for the other members before the switch.
+inline std::string excluded_member_has_renewed_key() {
+  using enum KeyspaceRequest::Action;
+  QuietCluster world(Mode::kCp);
+  REQUIRE(world.insist(0, QuietCluster::change(kCreate, "k/", Mode::kAp)));
+  REQUIRE(world.reaches_mode(0, "k/", Mode::kAp));
+  world.cluster.wait(2 * kSecond);
+  const int leader = world.leader(), writer = (leader + 1) % 3;
+  REQUIRE(leader >= 0);
+  REQUIRE(world.insist(writer, redis_command({"set", "k/a", "v", "px", "1500"})));
+  world.cluster.wait(kSecond);
+  world.cluster.net->drop = [writer](int from, int to, const node::PeerMessage& message) {
+    return (from == writer || to == writer) && QuietCluster::carries_ap_writes(message);
+  };
+  REQUIRE(world.insist(writer, redis_command({"pexpire", "k/a", "600000"})));
+  world.cluster.wait(9 * kSecond);
+  KeyspaceRequest to_cp = QuietCluster::change(kSwitch, "k/", Mode::kCp);
+  to_cp.rule.without = {world.cluster.node(writer).id()};
+  REQUIRE(world.insist(leader, to_cp));
+  world.cluster.wait(4 * kSecond);
+  REQUIRE(world.insist(leader, QuietCluster::change(kMergeOrphans, "k/", Mode::kCp)));
+  world.cluster.wait(2 * kSecond);
+  return world.has_key(leader, "k/a") ? "" : "the renewed key is lost";
+}
+
 // An orphan expires between its report and its merge. Every member is read during the merge.
 inline std::string expired_orphan_is_merged(bool serializable) {
   using enum KeyspaceRequest::Action;

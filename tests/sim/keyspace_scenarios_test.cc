@@ -94,6 +94,10 @@ TEST_CASE("keyspaces: no read returns an orphan that expired before its merge") 
   CHECK(expired_orphan_is_merged(true) == "");
 }
 
+TEST_CASE("keyspaces: an excluded member reports the contents of a key that it has renewed") {
+  CHECK(excluded_member_has_renewed_key() == "");
+}
+
 TEST_CASE("keyspaces: an orphaned TTL that cannot be merged stays listed") {
   CHECK(orphaned_persist_meets_inner_keyspace() == "");
 }
