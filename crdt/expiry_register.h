@@ -73,6 +73,8 @@ struct Moment {
   Counter totals = {};  // the key's own counter, as the writer saw it
   // The writer has seen an expiry of the key, and also the renewal that overrules it.
   bool continues = false;
+  // A write at `quorum` or `all` has set this time or one that it replaces.
+  bool at_quorum = false;
 
   bool open() const { return state == State::kOpen; }
   Dot lineage() const { return origin ? origin : content; }

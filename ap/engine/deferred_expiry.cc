@@ -74,10 +74,15 @@ void expire_old_contents(Replica& replica, ReplicaData& store, const std::string
 }  // namespace
 
 bool replaces_key(const DataCommand& command, const DataCommand::Args& args, std::size_t index) {
-  const bool is_target = command.kind == DataCommand::Kind::kGathers
-                             ? index == command.added_key()
-                             : command.name == "getdel" || (command.name == "rename" && index == 2);
-  return is_target || use_of_key(command, args, index) == KeyUse::kReplaces;
+  const std::string_view name = command.name;
+  if (command.kind == DataCommand::Kind::kGathers) return index == command.added_key();
+  if (name == "rename" || name == "copy")
+    return index == 2 && (name == "rename" || args.size() > 3);
+  if (name == "json.set" || name == "json.del" || name == "json.forget") {
+    return args.size() == 2 || args[2] == "$" || args[2] == ".";
+  }
+  if (name.starts_with("pexpire")) return data::integer(args[2]).value_or(1) <= 0;
+  return name == "getdel" || use_of_key(command, args, index) == KeyUse::kReplaces;
 }
 
 DataResult run_deferring_expiry(Replica& replica, const Table& table, const DataRequest& request,

@@ -184,7 +184,8 @@ class Engine::State::Submission {
 
   void execute() {
     State& s = s_;
-    const Requests::Plan plan = s.requests.plan(request_.body);
+    Requests::Plan plan = s.requests.plan(request_.body);
+    plan.at_quorum = needs_peers(request_.levels.write);
     if (plan.is_short) return finish(s.requests.execute(request_.body, plan));
     s.running.emplace(std::move(request_));
     if (s.start_job([&s, plan] { s.result.emplace(s.requests.execute(s.running->body, plan)); })) {
@@ -297,7 +298,12 @@ bool Engine::State::awaits_contents(const Request& request) const {
     return false;
   }
   bool awaits = false;
-  const auto check = [&](const KeyBounds& bounds) { awaits |= marks.awaits_contents(bounds); };
+  // A quorum read owes nothing to a `local` renewal, so it does not wait for a missing member.
+  const bool quorum_only = request.levels.read == ConsistencyLevel::kQuorum &&
+                           !membership.all_reachable() && !mutants::local_renewal_awaited;
+  const auto check = [&](const KeyBounds& bounds) {
+    awaits |= marks.awaits_contents(bounds, quorum_only);
+  };
   each_named_range(request.body, check);
   if (uses_lease(request.body)) check(KeyBounds::between(std::string(kElementArea), {}));
   if (uses_unnamed_keys(request.body)) check(KeyBounds::between({}, {}));
@@ -656,11 +662,13 @@ std::expected<std::unique_ptr<TableSnapshot>, Refusal> Engine::snapshot() {
 std::vector<Engine::PeerProgress> Engine::peer_progress() const {
   const State& s = *state_;
   std::vector<PeerProgress> peers;
+  const bool is_whole = s.jobs.running() ? s.replica.marks().awaited().empty() : !s.marks.awaits_contents(KeyBounds::between({}, {}));
   for (const MemberId id : s.members.peers()) {
     // An unreachable member may have finished joining, unless this node has never seen it.
     if (!s.members.counts(id) && !s.membership.silent_ticks(id)) continue;
     peers.push_back(
-        {s.names.member(id), s.membership.reachable(id), s.replica.met(id), s.replica.held_by(id)});
+        {s.names.member(id), s.membership.reachable(id), s.replica.met(id) && is_whole,
+         s.replica.held_by(id)});
   }
   return peers;
 }
@@ -750,7 +758,7 @@ void Engine::each_outline(const std::string& from, const std::vector<MemberId>& 
   for (const MemberId member : away) everywhere.meet(replica.held_by(member));
   each_cell(from, [&](ByteView name, const Cell& cell) {
     const bool lacking = cell.has_register() && !everywhere.covers(cell.tag.dot);
-    return visit(name, lacking || !cell.counter.empty() ? outline_of(cell) : std::string());
+    return visit(name, lacking || cell.marked || !cell.counter.empty() ? outline_of(cell) : std::string());
   });
 }
 

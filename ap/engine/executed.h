@@ -12,6 +12,7 @@ namespace capstan::ap {
 
 struct Executed {
   Reply reply;  // without header and outcome of a write: the engine fills them when durable
+  bool at_quorum = false;  // the request's write level needs peers
   bool wrote = false;
   Dot last;                          // of the last write, where there was one
   std::vector<Want> wants;           // that its client could not have

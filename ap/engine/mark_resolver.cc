@@ -68,12 +68,14 @@ void MarkResolver::discard(const std::string& key) {
   replica_.finalize_marks(key);
 }
 
-bool MarkResolver::awaits_contents(const KeyBounds& bounds) const {
+bool MarkResolver::awaits_contents(const KeyBounds& bounds, bool quorum_only) const {
   const std::set<std::string>& awaited = replica_.marks().awaited();
   for (auto key = awaited.lower_bound(bounds.from); key != awaited.end(); ++key) {
     if (bounds.single ? *key != bounds.from : !bounds.contains(*key)) break;
-    const std::optional<Moment> latest = latest_expiry(applicable_moments(table_, *key));
-    if (latest && latest->ms > replica_.wall() / kMillisecond) return true;
+    const auto counts = [&](const Moment& time) {
+      return time.ms > replica_.wall() / kMillisecond && (time.at_quorum || !quorum_only);
+    };
+    if (std::ranges::any_of(applicable_moments(table_, *key), counts)) return true;
   }
   return false;
 }

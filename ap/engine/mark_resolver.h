@@ -29,7 +29,8 @@ class MarkResolver {
   void discard(const std::string& key);
 
   // Whether a key or lease in `bounds` is alive, but lacks contents that a peer has yet to send.
-  bool awaits_contents(const KeyBounds& bounds) const;
+  // `quorum_only`: only a renewal that was written at `quorum` counts.
+  bool awaits_contents(const KeyBounds& bounds, bool quorum_only = false) const;
 
  private:
   Replica& replica_;

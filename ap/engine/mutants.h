@@ -22,10 +22,11 @@ CAPSTAN_ENGINE_MUTANT(page_ends_early);       // deleted keys count toward the e
 CAPSTAN_ENGINE_MUTANT(marker_evicted_first);  // a switch deletes a marker before its additions
 
 // Expiry
-CAPSTAN_ENGINE_MUTANT(delete_keeps_marks);    // a renewal restores a key that a client has deleted
-CAPSTAN_ENGINE_MUTANT(contents_not_awaited);  // a quorum read misses the contents of a renewed key
-CAPSTAN_ENGINE_MUTANT(expiry_awaits_all);     // no value is freed while a member is unreachable
-CAPSTAN_ENGINE_MUTANT(refusal_expires_key);   // a command expires its key before it is refused
+CAPSTAN_ENGINE_MUTANT(delete_keeps_marks);     // a renewal restores a key that a client has deleted
+CAPSTAN_ENGINE_MUTANT(contents_not_awaited);   // a quorum read misses the contents of a renewed key
+CAPSTAN_ENGINE_MUTANT(local_renewal_awaited);  // it waits for a lost node's `local` renewal
+CAPSTAN_ENGINE_MUTANT(expiry_awaits_all);      // no value is freed while a member is unreachable
+CAPSTAN_ENGINE_MUTANT(refusal_expires_key);    // a command expires its key before it is refused
 
 // A full or hung disk
 CAPSTAN_ENGINE_MUTANT(stopped_merge_awaited);  // a request waits for a merge that cannot continue

@@ -1,8 +1,10 @@
 #include "ap/engine/replica_data.h"
 
+#include <algorithm>
 #include <cstdint>
 #include <optional>
 #include <string>
+#include <vector>
 
 namespace capstan::ap {
 
@@ -21,16 +23,19 @@ void ReplicaData::give(const std::string& key, std::int64_t ms, std::int64_t lea
   const std::string row = expiry_name(key);
   Moment moment{ms, lease, content_of(cell)};
   moment.continues = replica_.marks().awaited().contains(key);
-  if (moment.continues) moment.content = timed_content(cell, replica_.load(row).value_or(Cell()));
+  const Cell before = replica_.load(row).value_or(Cell());
+  const std::vector<Moment> replaced = moments_of(before.siblings);
+  if (moment.continues) moment.content = timed_content(cell, before);
+  moment.at_quorum = replica_.cluster_version() >= ClusterVersion::k4 &&
+                     (done_.at_quorum || std::ranges::any_of(replaced, &Moment::at_quorum));
   if (lease == 0 && !is_element(key) && replica_.cluster_version() >= ClusterVersion::k2) {
     if (!moment.content || cell->counter.live()) {
       moment.seen.emplace(replica_.shown());
       if (cell) moment.totals = cell->counter;
     }
-    const std::optional<Cell> before = moment.content ? replica_.load(row) : std::nullopt;
-    for (const Moment& old : moments_of(before.value_or(Cell()).siblings)) {
+    for (const Moment& old : replaced) {
       // A write that keeps the TTL sets the same time again for its new register.
-      const bool continues = old.content == moment.content || old.ms == ms;
+      const bool continues = moment.content && (old.content == moment.content || old.ms == ms);
       if (continues && old.open() && old.lease == 0 && old.lineage() != moment.content) {
         moment.origin = old.lineage();
       }

@@ -48,6 +48,7 @@ void each_written_key(const TxnRequest& txn, const std::function<void(const std:
 
 Executed Requests::run(const RequestBody& body) {
   Executed done;
+  done.at_quorum = at_quorum_;
   std::optional<Reply> no;
   ReplyBody& out = done.reply.body;
   ReplicaData store(replica_, table_, done);
@@ -324,12 +325,30 @@ void Requests::count_as_write(Executed& done) const {
   done.wrote = true;
 }
 
+// A range holds only strings. Returns whether any of them had expired.
+bool Requests::discard_expired(const KeyBounds& bounds) {
+  if (!reclaimer_.may_have_work() || bounds.empty()) return false;
+  std::vector<std::string> keys;
+  const auto visit = [&](ByteView key, ByteView cell) {
+    if (is_marked(cell) || (!is_tombstone(cell) && has_ended(key))) keys.emplace_back(key);
+    return true;
+  };
+  if (bounds.single) {
+    table_.show(Space::kCell, bounds.from, [&](ByteView cell) { visit(bounds.from, cell); });
+  } else {
+    table_.scan(Space::kCell, bounds.from, bounds.to, visit);
+  }
+  std::erase_if(keys, [&](const std::string& key) {
+    const Cell cell = replica_.load(key).value_or(Cell());
+    return (!cell.has_register() && cell.counter.empty()) || holds_collection(key);
+  });
+  for (const std::string& key : keys) reclaimer_.finish(key, true, budget_);
+  return !keys.empty();
+}
+
 DeleteRangeResult Requests::erase(const DeleteRangeRequest& request, Executed& done) {
   DeleteRangeResult out;
-  if (request.range.end.empty() && may_find_remains_ &&
-      !holds_collection(request.range.key) && reclaimer_.finish(request.range.key, true, budget_)) {
-    count_as_write(done);
-  }
+  if (may_find_remains_ && discard_expired(KeyBounds(request.range))) count_as_write(done);
   std::vector<std::string> keys;
   scan(KeyBounds(request.range), [&](ByteView key, ByteView bytes) {
     keys.emplace_back(key);
@@ -352,17 +371,21 @@ DeleteRangeResult Requests::erase(const DeleteRangeRequest& request, Executed& d
 
 DataResult Requests::run_command(const DataCommand& command, const DataRequest& request,
                                  Executed& done) {
+  bool discarded = false;
+  const Dot earlier_write = done.last;
   if (command.kind != DataCommand::Kind::kReads && may_find_remains_) {
     command.each_key(request.args, [&](const std::string& key) {
       const auto index = static_cast<std::size_t>(&key - request.args.data());
       const bool replaces = replaces_key(command, request.args, index);
-      if (reclaimer_.finish(key, replaces, budget_) && replaces &&
-          command.kind == DataCommand::Kind::kRemoves) {
-        count_as_write(done);
-      }
+      discarded |= reclaimer_.finish(key, replaces, budget_) && replaces;
     });
   }
   DataResult result = run_deferring_expiry(replica_, table_, request, budget_, done);
+  // A COPY or RENAME that has written nothing has replaced nothing.
+  if (discarded && done.last == earlier_write && command.kind != DataCommand::Kind::kMoves &&
+      !std::holds_alternative<DataError>(result.value)) {
+    count_as_write(done);
+  }
   budget_.hold(result_bytes(result));
   return result;
 }

@@ -46,6 +46,7 @@ class Requests {
     bool busy = false;      // it is refused if it is much larger than its request
     bool trial = false;     // it runs as a trial first
     bool is_short = false;  // it touches a few rows and scans none, so it needs no job
+    bool at_quorum = false;  // the caller sets this if the write level needs peers
   };
   Plan plan(const RequestBody& body) const;
   // Range, Put, DeleteRange or Txn. A write that can still be refused after its first effect runs
@@ -71,6 +72,7 @@ class Requests {
   bool has_remains(const DataCommand& command, const DataRequest& request) const;
   bool has_remains(const std::string& replaced_key) const;
   void end_write();
+  bool discard_expired(const KeyBounds& bounds);
   void count_as_write(Executed& done) const;
 
   // What cannot mean anything here; nullopt: may be carried out.
@@ -97,6 +99,7 @@ class Requests {
   const ScriptEnvironment scripts_;
   ScriptEffects effects_;
   RequestBudget budget_;  // of the running request
+  bool at_quorum_ = false;
   bool may_find_remains_ = false;  // its keys can need Reclaimer::finish()
   PutRequest plain_put_;  // try_put() reuses the memory of its key
   std::size_t backlog_bytes_ = 0;

@@ -119,6 +119,7 @@ Executed Requests::execute(const RequestBody& body, Plan plan) {
     return done;
   }
   may_find_remains_ = plan.trial;
+  at_quorum_ = plan.at_quorum;
   if (plan.trial) {
     const auto* txn = std::get_if<TxnRequest>(&body);
     budget_ = RequestBudget(limits_);

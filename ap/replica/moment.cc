@@ -5,7 +5,8 @@
 //              a sibling; a suspended TTL has the time 2^52 + 1,
 //              and its deadline in place of the lease
 //   scope    = (from cluster version 2) u64 0, u8 flags (1 sealed, 2 deleted, 4, 8, 16, 32, and
-//              from cluster version 4: 64 it continues a renewal that overrules an expiry),
+//              from cluster version 4: 64 it continues a renewal that overrules an expiry,
+//              128 it was set at quorum),
 //              [flag 4: dot of its register], [flag 8: dot of the register that first had the TTL],
 //              [flag 16: vector of the writes seen, with the latest actor of each node],
 //              [flag 32: counter of the key, as seen]
@@ -38,6 +39,7 @@ constexpr std::uint8_t kMomentOrigin = 8;
 constexpr std::uint8_t kMomentSeen = 16;
 constexpr std::uint8_t kMomentTotals = 32;
 constexpr std::uint8_t kMomentContinues = 64;
+constexpr std::uint8_t kMomentAtQuorum = 128;
 
 constexpr std::size_t kSearchedCellsMax = 256;  // tombstones included
 
@@ -69,14 +71,15 @@ std::string encode_moment(const Moment& moment) {
   std::string out;
   put_u64(out, static_cast<std::uint64_t>(moment.ms));
   put_u64(out, static_cast<std::uint64_t>(moment.lease));
-  const bool extended = moment.origin || moment.seen || moment.continues;
+  const bool extended = moment.origin || moment.seen || moment.continues || moment.at_quorum;
   if (extended) {
     put_u64(out, 0);  // no dot starts with node 0
     put_u8(out, static_cast<std::uint8_t>(
                     static_cast<std::uint8_t>(moment.state) |
                     (moment.content ? kMomentContent : 0) | (moment.origin ? kMomentOrigin : 0) |
                     (moment.seen ? kMomentSeen : 0) | (moment.totals.empty() ? 0 : kMomentTotals) |
-                    (moment.continues ? kMomentContinues : 0)));
+                    (moment.continues ? kMomentContinues : 0) |
+                    (moment.at_quorum ? kMomentAtQuorum : 0)));
   }
   if (moment.content) put_dot(out, moment.content);
   if (moment.origin) put_dot(out, moment.origin);
@@ -98,6 +101,7 @@ Moment decode_moment(ByteView bytes) {
   }
   moment.state =
       std::min(static_cast<Moment::State>(flags & kMomentState), Moment::State::kDeleted);
+  moment.at_quorum = (flags & kMomentAtQuorum) != 0;
   moment.continues = (flags & kMomentContinues) != 0;
   if ((flags & kMomentContent) != 0) moment.content = read_dot(in);
   if ((flags & kMomentOrigin) != 0) moment.origin = read_dot(in);

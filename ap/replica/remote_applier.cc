@@ -14,6 +14,18 @@
 #include "datatypes/element.h"
 
 namespace capstan::ap {
+namespace {
+
+// Whether a mark of `cell` keeps the register of `local`, and the sender does not know that.
+bool has_unseen_restore(const Cell& cell, const Cell& local, const auto& sender_saw) {
+  return cell.marked && std::ranges::any_of(cell.siblings.all(), [&](const Sibling& one) {
+           const ExpiryMark mark = one.value ? decode_mark(*one.value) : ExpiryMark();
+           return mark.restores && mark.restores == content_of(local) &&
+                  (mark.unsent || !sender_saw(one.dot));
+         });
+}
+
+}  // namespace
 
 void RemoteApplier::receive(MemberId from, Delta&& delta) {
   if (!causal_.follows(delta) || !causal_.has_dependencies(delta)) {
@@ -221,7 +233,12 @@ void RemoteApplier::merge(Bucket bucket, const std::string& key, Cell&& incoming
       local, incoming, [&](const Dot& dot) { return !mutants::siblings_return && saw(dot); },
       sender, {.whole_state = sender.source == Source::kSlice, .local_node = causal_.node()});
   if (incoming.has_register()) causal_.clock().observe(incoming.tag.stamp);
-  note_register(key, merged.outcome, local, incoming, sender);
+  // A write such as APPEND has replaced a value that its writer took for expired.
+  const bool loses_renewed =
+      merged.outcome == RegisterMerge::kSuperseded && !is_element(key) && !incoming.deletes &&
+      (has_unseen_restore(local, local, sender) || has_unseen_restore(incoming, local, sender));
+  note_register(key, loses_renewed ? RegisterMerge::kLocalLost : merged.outcome, local, incoming,
+                sender);
   note_counter(key, local.counter, incoming.counter, sender);
   for (const Sibling& one : local.siblings.all()) {
     if (merged.siblings.find(one.dot) == nullptr) note_replaced(one.dot, sender.source);
@@ -272,6 +289,7 @@ Cell RemoteApplier::with_expiry(const std::string& key, Cell loser) const {
   const std::optional<Cell> row = cells_.load(expiry_name(key));
   const std::optional<Moment> expiry = row ? latest_moment(*row, loser.tag.dot) : std::nullopt;
   if (expiry && expiry->ms < kNever) {
+    loser = without_marks(std::move(loser));
     loser.siblings.assign(loser.tag.dot, encode_moment({expiry->ms, 0, loser.tag.dot}));
   }
   return loser;

@@ -110,6 +110,7 @@ TEST_CASE("mutants: every broken rule of the replica is caught") {
       {&mutants::delete_keeps_marks, delete_follows_missed_renewal},
       {&mutants::refusal_expires_key, refusal_follows_missed_renewal},
       {&mutants::contents_not_awaited, read_precedes_restored_contents},
+      {&mutants::local_renewal_awaited, renewing_node_stops_during_heal},
       {&mutants::expiry_awaits_all, cache_runs_while_member_is_away},
   };
   for (const auto& row : directed) {

@@ -97,6 +97,25 @@ inline std::string read_precedes_restored_contents() {
   return *reply && reply_text(**reply) == "user ann" ? "" : "the read misses the contents";
 }
 
+// Node 2 renews alone, and stops before it has answered the marks of the others.
+inline std::string renewing_node_stops_during_heal() {
+  EngineWorld world(3);
+  redis(world, 0, "hset s user ann; expire s 1");
+  world.run(50);
+  world.cut({{0, 1}, {2}});
+  redis(world, 2, "expire s 3600");
+  world.run(4 * kSecondTicks);
+  world.exhaust_wal(2, true);
+  world.heal();
+  world.run(kSecondTicks);
+  world.crash(2);
+  world.run(kSecondTicks);
+  if (redis_at_quorum(world, 0, "hgetall s") != "nil") return "the majority does not serve the key";
+  world.start(2);
+  world.exhaust_wal(2, false);
+  return expect_everywhere(world, "hgetall s", "user ann");
+}
+
 inline std::string cache_runs_while_member_is_away() {
   constexpr std::size_t kValueBytes = 10'000;
   EngineWorld world(3);

@@ -213,6 +213,7 @@ TEST_CASE("ap renewal: directed scenarios") {
   CHECK(delete_follows_missed_renewal() == "");
   CHECK(refusal_follows_missed_renewal() == "");
   CHECK(read_precedes_restored_contents() == "");
+  CHECK(renewing_node_stops_during_heal() == "");
   CHECK(cache_runs_while_member_is_away() == "");
 }
 
@@ -225,28 +226,78 @@ TEST_CASE("ap renewal: random schedules keep what was renewed and revive nothing
   }
 }
 
+// A command replaces a key if its result on a single node does not depend on the old contents.
 TEST_CASE("ap renewal: a command that replaces an expired key defeats the renewal") {
-  for (const auto& [command, result] :
-       {std::pair("set s text", "string"), {"sunionstore s t", "set"}, {"rename t s", "set"}}) {
-    CAPTURE(command);
-    EngineWorld world(3);
-    redis(world, 2, "sadd t m");
-    miss_renewal(world);
-    redis(world, 2, command);
-    CHECK(expect_everywhere(world, "type s; del s; exists s", std::string(result) + "; 1; 0") ==
-          "");
+  const std::string set = "sadd s old", document = R"(json.set s $ {"old":1})";
+  const std::vector<RenewedType> cases = {
+      {set, "set s text", "get s; scard s"},
+      {set, "sunionstore s t", "smembers s"},
+      {set, "sunionstore s none", "smembers s"},
+      {set, "rename t s", "smembers s"},
+      {set, "copy t s replace", "smembers s"},
+      {set, "copy none s replace", "smembers s"},
+      {set, "rename none s", "smembers s"},
+      {set, "pexpire s 0", "smembers s"},
+      {"set s old", "getdel s", "get s"},
+      {document, R"(json.set s $ {"new":1})", "json.get s"},
+      {document, "json.del s", "json.get s"},
+  };
+  for (const RenewedType& one : cases) {
+    CAPTURE(one.write);
+    EngineWorld world(3), model(1);
+    for (EngineWorld* each : {&world, &model}) redis(*each, 0, "sadd t m; " + one.create);
+    redis(world, 0, "expire s 1");
+    world.run(50);
+    world.cut({{0, 1}, {2}});
+    redis(world, 0, "expire s 3600");
+    world.run(4 * kSecondTicks);
+    redis(world, 2, one.write);
+    redis(model, 0, one.write);
+    CHECK(expect_everywhere(world, one.read, redis(model, 0, one.read)) == "");
+  }
+}
+
+TEST_CASE("ap renewal: a renewed string that APPEND replaces is in the conflict log") {
+  EngineWorld world(3);
+  redis(world, 0, "set k old ex 1");
+  world.run(50);
+  world.cut({{0, 1}, {2}});
+  redis(world, 0, "expire k 3600");
+  world.run(3 * kSecondTicks);
+  redis(world, 2, "append k new");
+  CHECK(expect_everywhere(world, "get k", "new") == "");
+  std::string logged;
+  for (std::size_t node = 0; node < 3; ++node) {
+    const Reply reply = world.get(node, ConflictsRequest{});
+    for (const Conflict& one : std::get<ConflictsResult>(reply.body).conflicts) {
+      logged = one.loser_value;
+    }
+  }
+  CHECK(logged == "old");
+}
+
+TEST_CASE("ap renewal: a replica that lacks renewed contents reports no peer as synced") {
+  EngineWorld world(3);
+  miss_renewal(world);
+  for (const bool exhausted : {true, false}) {
+    world.exhaust_wal(0, exhausted);
+    world.exhaust_wal(1, exhausted);
+    world.heal();
+    world.run(2 * kSecondTicks);
+    for (const auto& peer : world.engine(2).peer_progress()) CHECK(peer.synced == !exhausted);
   }
 }
 
 TEST_CASE("ap renewal: an etcd delete of an expired key defeats the renewal") {
   EngineWorld world(3);
-  redis(world, 0, "set k v ex 1");
+  redis(world, 0, "set k v ex 1; set p/a v ex 1");
   world.run(50);
   world.cut({{0, 1}, {2}});
-  redis(world, 0, "persist k");
+  redis(world, 0, "persist k; persist p/a");
   world.run(3 * kSecondTicks);
   world.erase(2, "k");
-  CHECK(expect_everywhere(world, "get k", "nil") == "");
+  world.erase(2, "p/", "p0");
+  CHECK(expect_everywhere(world, "get k; get p/a", "nil; nil") == "");
 }
 
 TEST_CASE("ap renewal: the renewal holds although its node is down when the other returns") {
