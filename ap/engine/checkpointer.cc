@@ -67,8 +67,11 @@ void Checkpointer::wal_durable(std::uint64_t position) {
 bool Checkpointer::prepare(std::size_t wal_batches) {
   const Micros now = now_.monotonic;
   // Deletes free space only at a checkpoint.
+  // The memtable also counts replaced and expired values, so it must not use up the quota.
+  const bool nears_quota =
+      config_.quota_bytes != 0 && base_bytes_ + 4 * table_.bytes() > config_.quota_bytes;
   const bool urgent =
-      begun_ < wanted_ || (now - began_at_ >= kSecond && (!disk_.writes_allowed() || over_quota()));
+      begun_ < wanted_ || (now - began_at_ >= kSecond && (!disk_.writes_allowed() || nears_quota));
   const bool due = schedule_.due(table_.bytes(), now) || urgent;
   if (due && batches_before_release_ && wal_batches == 0) {  // a next batch may never come
     batches_before_release_.reset();
