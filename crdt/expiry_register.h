@@ -77,6 +77,8 @@ struct Moment {
   bool at_quorum = false;
 
   bool open() const { return state == State::kOpen; }
+  // The time of a lease itself applies to every grant of its ID.
+  bool fits_any_content() const { return lease != 0 && !content && seen; }
   Dot lineage() const { return origin ? origin : content; }
   // Whether the writer had seen a live increment of `slot`. A slot stores only a running total, so
   // the answer for an element is yes if the writer may have.
@@ -97,8 +99,8 @@ inline std::vector<Moment> applicable_expiries(const std::vector<Moment>& all, c
                              return own.content == content && own.lineage() == one.lineage();
                            });
     const bool outlives_register = one.state == Moment::State::kSealed && !content;
-    if (one.content == content || (inherited && one.lease == 0) || outlives_register ||
-        one.state == Moment::State::kDeleted) {
+    if (one.content == content || one.fits_any_content() || (inherited && one.lease == 0) ||
+        outlives_register || one.state == Moment::State::kDeleted) {
       out.push_back(one);
     }
   }

@@ -35,6 +35,13 @@ Reply Leases::none(std::int64_t id) {
                      " on this node: it expired, was revoked or is unknown. Not applied.");
 }
 
+std::string Leases::row_of(std::int64_t id) { return name_of(id); }
+
+// From cluster version 4, a keep-alive also holds a concurrent grant of the same ID.
+void Leases::set_deadline(std::int64_t id, std::int64_t ms) {
+  store_.give(name_of(id), ms, store_.cluster_version() >= ClusterVersion::k4 ? id : 0);
+}
+
 bool Leases::holds(std::int64_t id) const {
   return store_.get(name_of(id)) && !data::has_ended(store_, name_of(id));
 }
@@ -48,7 +55,7 @@ std::optional<Reply> Leases::grant(const LeaseGrantRequest& request, LeaseGrantR
   const std::string name = name_of(out.id);
   if (store_.get(name)) data::end_key(store_, name);
   store_.put(name, std::to_string(out.ttl));
-  store_.set_moment(name, store_.latest_now() + out.ttl * 1000);
+  set_deadline(out.id, store_.latest_now() + out.ttl * 1000);
   return std::nullopt;
 }
 
@@ -81,7 +88,7 @@ LeaseKeepAliveResult Leases::keep_alive(std::int64_t id) {
   const std::int64_t ttl = std::stoll(*store_.get(name_of(id)));
   const std::int64_t ends = store_.latest_now() + ttl * 1000;
   for (const std::string& key : keys_of(id)) store_.give(key, ends, id);
-  store_.set_moment(name_of(id), ends);
+  set_deadline(id, ends);
   return {id, ttl};
 }
 

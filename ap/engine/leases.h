@@ -22,6 +22,7 @@ class Leases {
  public:
   explicit Leases(ReplicaData& store) : store_(store) {}
 
+  static std::string row_of(std::int64_t id);
   bool holds(std::int64_t id) const;
   std::optional<Reply> grant(const LeaseGrantRequest& request, LeaseGrantResult& out);
   std::optional<Reply> revoke(std::int64_t id);
@@ -40,6 +41,8 @@ class Leases {
   static Reply none(std::int64_t id);
 
  private:
+  void set_deadline(std::int64_t id, std::int64_t ms);
+
   ReplicaData& store_;
 };
 

@@ -41,6 +41,10 @@ void ReplicaData::give(const std::string& key, std::int64_t ms, std::int64_t lea
       }
     }
   }
+  if (lease != 0 && is_element(key)) {
+    moment.content = {};
+    moment.seen.emplace(replica_.shown());
+  }
   const Dot dot = replica_.assign(row, encode_moment(moment));
   if (!done_.wrote) wrote(dot);  // otherwise the client gets the ID of its own write
 }

@@ -104,6 +104,8 @@ class ReplicaData final : public EngineStore {
     defers_removal_ = replica_.cluster_version() >= ClusterVersion::k2;
   }
 
+  ClusterVersion cluster_version() const { return replica_.cluster_version(); }
+
   // With the lease that the key hangs on, if it does.
   std::optional<Moment> given_moment(const std::string& key) const {
     const std::optional<Cell> row = replica_.load(expiry_name(key));

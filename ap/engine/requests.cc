@@ -68,7 +68,11 @@ Executed Requests::run(const RequestBody& body) {
         no = refuse(m);
         if (!no) out = txn(m, done);
       },
-      [&](const LeaseGrantRequest& m) { no = leases.grant(m, out.emplace<LeaseGrantResult>()); },
+      [&](const LeaseGrantRequest& m) {
+        // Only a lease that exists refuses the grant.
+        if (m.id != 0 && !leases.holds(m.id)) reclaimer_.finish(Leases::row_of(m.id), false, budget_);
+        no = leases.grant(m, out.emplace<LeaseGrantResult>());
+      },
       [&](const LeaseRevokeRequest& m) {
         out = LeaseRevokeResult{};
         no = leases.revoke(m.id);

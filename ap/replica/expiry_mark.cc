@@ -185,7 +185,8 @@ namespace {
 // Takes out of `mark` what is visible in `local` and what `renewal` has seen.
 bool spare_renewed(ExpiryMark& mark, const Renewal& renewal, const Cell& local, bool is_key) {
   const Moment& time = renewal.time;
-  bool spared = mark.hides && mark.hides == content_of(local) &&
+  const bool is_later_grant = is_key && time.fits_any_content() && content_of(local) && mark.value;
+  bool spared = mark.hides && (mark.hides == content_of(local) || is_later_grant) &&
                 (is_key || !time.seen || time.seen->covers(mark.hides));
   if (spared) mark.restores = std::exchange(mark.hides, {});
   const Counter visible = local.visible_counter();

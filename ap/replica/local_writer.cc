@@ -274,7 +274,10 @@ Dot LocalWriter::expire(const std::string& key) {
 void LocalWriter::hide_part(const std::string& key, const Cell& cell, const CellPart& part,
                             ExpiryMark mark) {
   if (trial_ != nullptr) return remove_part(key, cell, part, true);
-  assign(key, written_mark(cell, extended_mark(cell, part, std::move(mark))), true);
+  mark = extended_mark(cell, part, std::move(mark));
+  // The value of a lease is only its TTL. It stays, for a keep-alive of an earlier grant.
+  if (is_element(key) && owner_of(key) == key) mark.restores = mark.hides;
+  assign(key, written_mark(cell, std::move(mark)), true);
 }
 
 std::size_t LocalWriter::answer_marks(const std::string& key) {

@@ -11,6 +11,7 @@
 //              [flag 16: vector of the writes seen, with the latest actor of each node],
 //              [flag 32: counter of the key, as seen]
 //
+// From cluster version 4, the time of a lease itself has its ID, a vector and no dot.
 // `crdt/expiry_register.h` defines sealed and deleted expiry times. A deleted one sorts as time 0.
 #include "ap/replica/moment.h"
 

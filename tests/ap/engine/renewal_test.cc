@@ -386,6 +386,29 @@ TEST_CASE("ap renewal: a lease that is kept alive keeps its keys, and watchers s
   CHECK(expect_everywhere(world, "get kept", "nil") == "");
 }
 
+TEST_CASE("ap renewal: a lease that is kept alive outlasts a second grant of its ID") {
+  // The second grant comes before or after the background expiry, and ends or not before the heal.
+  for (const auto& [grant_at, heal_at] : {std::pair(2, 3), {2, 9}, {6, 7}, {6, 12}}) {
+    INFO("grant at ", grant_at, ", heal at ", heal_at);
+    EngineWorld world(3);
+    world.get(0, LeaseGrantRequest{.ttl = 2, .id = 7});
+    world.get(0, PutRequest{.key = "k", .value = "v", .lease = 7});
+    world.run(5);
+    world.cut({{0, 1}, {2}});
+    for (int second = 0; second < heal_at + 8; ++second) {
+      if (second == grant_at) {
+        REQUIRE(world.get(2, LeaseGrantRequest{.ttl = 2, .id = 7}).outcome != Outcome::kFailed);
+      }
+      if (second == heal_at) world.heal();
+      REQUIRE(std::get<LeaseKeepAliveResult>(world.get(0, LeaseKeepAliveRequest{7}).body).ttl == 2);
+      world.run(kSecondTicks);
+    }
+    for (std::size_t node = 0; node < 3; ++node) CHECK(world.read(node, "k") == "v");
+    CHECK(expect_everywhere(world, "get k", "nil") == "");
+    CHECK(!world.engine(0).expires());
+  }
+}
+
 TEST_CASE("ap renewal: a keep-alive also holds a key that was attached concurrently") {
   EngineWorld world(3);
   world.get(0, LeaseGrantRequest{.ttl = 4, .id = 7});
