@@ -147,6 +147,12 @@ void Reclaimer::advance() {
 }
 
 void Reclaimer::run(const std::string& key) {
+  // The sweep ends the seal, so it must not precede the rows that the seal hides.
+  if (replica_.is_publishing() && !is_element(key) &&
+      !replica_.is_current(KeyBounds(KeyRange{key, {}}))) {
+    schedule(key, 1);
+    return;
+  }
   Sweep& sweep = sweeps_.at(key);
   const std::vector<Moment> times = applicable_moments(table_, key);
   const std::optional<Moment> latest = latest_expiry(times);

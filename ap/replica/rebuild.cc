@@ -129,9 +129,20 @@ void Rebuild::restore(const std::string& row, const Cell& salvaged) {
     if (one.value && is_missing(one.dot) &&
         (!occupied || (is_about_users(key) && *one.value > text_of(*now)) ||
          (is_expiry(key) && replaces_expiry(key, one, now->siblings)))) {
-      writer_.assign(key, std::optional(one.value));
+      writer_.assign(key, is_expiry(key) ? restored_time(*one.value) : *one.value);
     }
   }
+}
+
+// A deadline that has passed returns sealed. Otherwise it would expire the writes made since.
+std::string Rebuild::restored_time(const std::string& salvaged) const {
+  Moment time = decode_moment(salvaged);
+  if (!time.open() || !time.seen || time.content || time.lease != 0 ||
+      time.ms > causal_.time().earliest / kMillisecond) {
+    return salvaged;
+  }
+  time.state = Moment::State::kSealed;
+  return encode_moment(time);
 }
 
 void Rebuild::restore_register(const std::string& row, const Cell& salvaged) {

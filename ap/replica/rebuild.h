@@ -74,6 +74,7 @@ class Rebuild {
   std::optional<Cell> salvaged_expiry(const std::string& row) const;
   bool has_expired(const std::string& row, const Cell& salvaged) const;
   void restore(const std::string& row, const Cell& salvaged);
+  std::string restored_time(const std::string& salvaged) const;
   void restore_register(const std::string& row, const Cell& salvaged);
   bool replaces_expiry(const std::string& name, const Sibling& salvaged,
                        const Siblings& current) const;

@@ -179,7 +179,6 @@ void Renewals::note_reply(Key& key, const Step& step, const Reply& reply) {
   key.has_unaware_write = key.has_unaware_write || (step.element && is_unaware);
   if (!renews) return;
   key.last_deadline = std::max(key.last_deadline, now + step.ttl + kDeadlineRounding);
-  key.ttl_writes.push_back(step);
   key.later_writes.clear();
 }
 
@@ -198,12 +197,7 @@ std::string Renewals::check(const Key& key, const Step& read, const Elements& fo
   if (found.contains(*first.element) && !faults.may_have_altered(first.node, first.start)) {
     return cluster_.node(read.node).name() + " shows an element that has expired";
   }
-  // A salvaged TTL is a new write, which has seen the later elements.
-  const auto is_salvaged = [&](const Step& step) {
-    return faults.log().held_since(step.node, Effect::kCorrupt, step.start) ||
-           faults.log().held_since(step.node, Effect::kNewDisk, step.start);
-  };
-  if (!has_converged || std::ranges::any_of(key.ttl_writes, is_salvaged)) return "";
+  if (!has_converged) return "";
   for (const Step& write : key.later_writes) {
     if (found.contains(*write.element) || faults.may_have_altered(write.node, write.start))
       continue;

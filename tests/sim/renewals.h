@@ -99,7 +99,6 @@ class Renewals {
     std::optional<Step> first_write = {};
     Micros last_deadline = 0;             // no TTL of the key ends later
     bool has_lapsed = false;              // every deadline had passed at some time
-    std::vector<Step> ttl_writes = {};    // that may have been applied
     std::vector<Step> later_writes = {};  // acknowledged, and begun after `last_deadline`
     bool has_unaware_write = false;       // made without the first element
     std::string history = {};

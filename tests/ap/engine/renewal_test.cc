@@ -423,6 +423,19 @@ TEST_CASE("ap renewal: a keep-alive also holds a key that was attached concurren
   CHECK(expect_everywhere(world, "get k", "nil") == "");
 }
 
+TEST_CASE("ap renewal: a salvaged TTL that has passed spares the writes made since") {
+  EngineWorld world(3);
+  world.cut({{0}, {1, 2}});
+  redis(world, 0, "sadd k old; expire k 4");
+  world.run(3 * kSecondTicks);
+  world.crash(0);
+  world.damage(0);
+  world.run(2 * kSecondTicks);
+  redis(world, 1, "sadd k new");
+  world.start(0);
+  CHECK(expect_everywhere(world, "smembers k; pttl k", "new; -1") == "");
+}
+
 TEST_CASE("ap renewal: a rate limiter starts each window at 1 while a member is away") {
   EngineWorld world(3);
   world.crash(2);
