@@ -6,6 +6,7 @@
 #include <doctest/doctest.h>
 
 #include <algorithm>
+#include <array>
 #include <iterator>
 #include <map>
 #include <set>
@@ -252,6 +253,12 @@ class RefusalRun {
     const StoredState before = stored_state(stage_);
     Responses responses = send([](const RefusalCase& /*each*/) { return true; });
     cluster_.wait(300 * kMillisecond);
+    // A long CP command changes rows that no client can read, until its rollback.
+    const auto is_applying = [this](int node) {
+      return stage_.mode == Mode::kCp && stage_.world.log(node)->is_applying();
+    };
+    REQUIRE(cluster_.within(
+        4 * kSecond, [&] { return std::ranges::none_of(std::array{0, 1, 2}, is_applying); }));
     const std::vector<std::string> changed = changed_names(before, stored_state(stage_));
     for (std::size_t i = 0; i < asked_ && !changed.empty(); ++i) {
       const auto names_key = [prefix = Names(i).prefix](const auto& name) {
