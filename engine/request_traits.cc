@@ -1,7 +1,8 @@
 #include "engine/request_traits.h"
 
 #include <algorithm>
-#include <span>
+#include <array>
+#include <string_view>
 
 #include "datatypes/data_command.h"
 #include "datatypes/data_elements.h"
@@ -38,19 +39,20 @@ bool is_blind(const LeaseGrantRequest& grant) { return grant.id == 0; }
 bool is_blind(const PutRequest& put) {
   return !put.prev_kv && !put.ignore_value && !put.ignore_lease && put.lease == 0;
 }
-// The command creates its only key if that is missing, and does not return a string that it
-// replaces.
-bool is_blind(const DataRequest& request) {
-  const DataCommand* command = command_of(request);
-  if (command == nullptr || command->kind != DataCommand::Kind::kAdds || !command->writes ||
-      command->last_key != command->first_key) {
-    return false;
-  }
-  const DataCommand::Access& access = command->access;
-  if (command->writes != KeyType::kString || access.reading_option.empty()) return true;
-  return std::ranges::none_of(
-      std::span(request.args).subspan(access.options_from),
-      [&](const auto& word) { return data::is(word, access.reading_option); });
+// The list matters only if the read level is above the write level. A new command reads first.
+bool is_blind(const DataRequest& command) {
+  constexpr auto kBlindCommands =
+      std::to_array<std::string_view>({"bounded.add", "decr", "decrby", "hincrby", "hincrbyfloat",
+                                       "hmset", "hset", "incr", "incrby", "incrbyfloat", "lpush",
+                                       "max.set", "min.set", "pfadd", "rpush", "sadd", "zincrby"});
+  const std::vector<std::string>& args = command.args;
+  const auto reads_key = [](const std::string& option) {
+    return std::ranges::any_of(std::array{"get", "keepttl", "nx", "xx", "gt", "lt"},
+                               [&](const char* word) { return data::is(option, word); });
+  };
+  if (args.front() == "set") return std::none_of(args.begin() + 3, args.end(), reads_key);
+  if (args.front() == "zadd") return std::none_of(args.begin() + 2, args.end(), reads_key);
+  return std::ranges::binary_search(kBlindCommands, args.front());
 }
 bool is_blind(const TxnRequest& txn) {
   return txn.compare.empty() && std::ranges::all_of(txn.success, [](const RequestOp& op) {
