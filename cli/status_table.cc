@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <map>
 #include <set>
+#include <utility>
 
 #include "node/config/terminal.h"
 
@@ -114,6 +115,21 @@ std::string lonely_lines(const std::vector<NodeView>& nodes) {
            duration_text(node.status->alone_for) + "\n";
   }
   return out;
+}
+
+// "no quorum: n1 reaches 1 of 3 replicas", if no responding AP node has one. The line gives the
+// cause of the node that reaches the most.
+std::string no_quorum_line(const std::vector<NodeView>& nodes) {
+  const NodeView* best = nullptr;
+  const auto rank = [](const NodeView& node) {
+    return std::pair(node.status->lifecycle.state == "serving", node.status->reachable);
+  };
+  for (const NodeView& node : nodes) {
+    if (!node.status || node.status->role == "witness") continue;
+    if (node.status->no_quorum.empty()) return "";
+    if (best == nullptr || rank(node) > rank(*best)) best = &node;
+  }
+  return best == nullptr ? "" : "no quorum: " + best->name + " " + best->status->no_quorum + "\n";
 }
 
 // "n2 lacks 1204 writes to 97 keys; it has all that are older than 3.1 s": as far as the others
@@ -294,9 +310,9 @@ std::string status_table(const std::vector<NodeView>& nodes) {
     rows.push_back(row_of(nodes[i], sides[i], side_count(sides) > 1, "none"));
     if (nodes[i].status) rows.back()[2] = state_of(*nodes[i].status);
   }
-  std::string out = aligned(rows, {4, 5}) + verdict(nodes, sides) + lonely_lines(nodes) +
-                    lifecycle_lines(nodes) + lag_lines(nodes) + bridge_lines(nodes) +
-                    consistency_lines(nodes);
+  std::string out = aligned(rows, {4, 5}) + verdict(nodes, sides) + no_quorum_line(nodes) +
+                    lonely_lines(nodes) + lifecycle_lines(nodes) + lag_lines(nodes) +
+                    bridge_lines(nodes) + consistency_lines(nodes);
   std::set<std::string> told;
   for (const NodeView& node : nodes) {
     if (!node.status) continue;

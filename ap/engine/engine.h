@@ -79,6 +79,10 @@ class Engine final : public capstan::Engine {
   void set_unfilled(bool unfilled, bool hold);
   // See Quorums::set_contents().
   void set_contents(bool lacks_data, bool founded);
+  // Why the replica would refuse a read or a write at these levels now, as a clause.
+  std::optional<std::string> level_shortage(Consistency levels) const;
+  // False for a new or rebuilt replica until it has synced (ap/engine/quorums.h).
+  bool counts_in_quorums() const;
   // The node has not loaded the keyspace rules, so the replica takes part in no quorum.
   void set_rules_unknown(bool unknown);
   // The part of a session token that covers all that clients have seen here.

@@ -50,6 +50,8 @@ class LevelGate {
 
   std::expected<ReadBarrier, Refusal> admit(const Request& request);
   std::expected<bool, Refusal> is_ready(const Request& request, ReadBarrier barrier);
+  // Whether a bounded read needs no peer.
+  bool is_fresh(Micros max_age) const;
   // Why a write must not be applied now.
   std::optional<Refusal> write_refusal(const Request& request);
   // The returned answer holds a successful reply until enough replicas have the write.
@@ -70,7 +72,6 @@ class LevelGate {
     Micros deadline;
   };
 
-  bool is_fresh(Micros max_age) const;
   Refusal refusal(Consistency levels, ConsistencyLevel level, const std::string& cause) const;
   void finish(Write write, ConsistencyLevel level, int holders, const std::string& cause);
 

@@ -50,6 +50,11 @@ CAPSTAN_ENGINE_MUTANT(removal_shrinks_quorum);     // a removed member stops cou
 CAPSTAN_ENGINE_MUTANT(excluded_member_confirmed);  // a fenced replica votes for an excluded member
 CAPSTAN_ENGINE_MUTANT(opening_peer_unreachable);   // a request does not wait for a peer's new store
 CAPSTAN_ENGINE_MUTANT(rebuilt_peer_awaited);       // it waits for a peer whose vote cannot count
+CAPSTAN_ENGINE_MUTANT(joiner_blocks_quorum);       // a joining member counts towards the total
+CAPSTAN_ENGINE_MUTANT(joiner_recovers_early);      // it counts although no quorum knows of its join
+CAPSTAN_ENGINE_MUTANT(rebuild_needs_all);          // one absent member keeps a rebuilt replica out
+CAPSTAN_ENGINE_MUTANT(rebuild_unannounced);        // the votes of its lost disk stay valid
+CAPSTAN_ENGINE_MUTANT(rebuilt_peers_unpolled);     // only a request finds out that a peer is rebuilt
 
 #undef CAPSTAN_ENGINE_MUTANT
 

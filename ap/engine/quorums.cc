@@ -10,6 +10,8 @@ namespace {
 
 constexpr std::uint64_t kQuorumResendTicks = 10, kQuorumProbeTicks = 100, kOpeningTicks = 300;
 constexpr std::size_t kUnmergedVotesMax = 64;
+// The interval grows with each kQuorumPollPeers peers, so that the rate of probes is constant.
+constexpr std::uint64_t kQuorumPollTicks = 25, kQuorumPollPeers = 4;
 
 }  // namespace
 
@@ -34,9 +36,15 @@ void Quorums::set_connected(MemberId peer, bool connected) {
 void Quorums::note_loss() {
   state_.set_rebuilt(true);
   rebuild_ = {};
+  has_announced_ = false;
 }
 
 // ---- Counting -----------------------------------------------------------------------------------
+
+// A joining member of an older release does not obey Q5.
+bool Quorums::ignores_joiners() const {
+  return replica_.cluster_version() >= ClusterVersion::k4 && !mutants::joiner_blocks_quorum;
+}
 
 bool Quorums::is_enough(ConsistencyLevel level, const auto& ballot_of) const {
   CAPSTAN_ASSERT(level == ConsistencyLevel::kQuorum || level == ConsistencyLevel::kAll);
@@ -46,6 +54,7 @@ bool Quorums::is_enough(ConsistencyLevel level, const auto& ballot_of) const {
   for (const auto& [id, voter] : voters_) {
     const auto [confirms, intact] = ballot_of(id, voter);
     unanimous = unanimous && confirms;
+    if (voter.joining && ignores_joiners()) continue;
     if (!confirms || !intact) ++against;
     if (confirms && intact && !voter.joining) ++in_favour;
   }
@@ -73,13 +82,17 @@ std::optional<std::string> Quorums::shortage(ConsistencyLevel level) {
   // Such a node may not know which group owns a key.
   if (lacks_data_ || silent_) return "has not fetched the cluster's data yet";
   if (is_reachable(level)) return std::nullopt;
-  const auto reached =
-      std::ranges::count_if(voters_, [&](const auto& at) { return membership_.direct(at.first); });
-  std::string text = "reaches " + std::to_string(reached + 1) + " of " +
-                     std::to_string(voters_.size() + 1) + " replicas";
+  std::size_t reached = 1, total = 1;
+  for (const auto& [id, voter] : voters_) {
+    if (voter.joining && level == ConsistencyLevel::kQuorum && ignores_joiners()) continue;
+    ++total;
+    reached += membership_.direct(id) ? 1U : 0U;
+  }
+  std::string text =
+      "reaches " + std::to_string(reached) + " of " + std::to_string(total) + " replicas";
   if (level == ConsistencyLevel::kAll) return text;
   if (state_.rebuilt() || reaches_rebuilt_peer()) {
-    text += ", and a rebuilt replica counts only after it has synced with all of them";
+    text += ", and a rebuilt replica counts only after it has synced with an intact majority";
   }
   if (unsettled_ > 0) text += ", and a removed member still counts towards the total";
   return text;
@@ -119,6 +132,21 @@ int Quorums::holders(const Dot& write, std::uint64_t round) const {
 }
 
 // ---- Messages -----------------------------------------------------------------------------------
+
+// While a member is unreachable, shortage() depends on which peers are intact. Only votes say that.
+void Quorums::tick() {
+  ++ticks_;
+  const auto reached = static_cast<std::size_t>(
+      std::ranges::count_if(voters_, [&](const auto& at) { return membership_.direct(at.first); }));
+  const bool has_changed = std::exchange(reached_, reached) != reached;
+  if (reached == 0 || reached == voters_.size() || mutants::rebuilt_peers_unpolled ||
+      replica_.cluster_version() < ClusterVersion::k3) {
+    return;
+  }
+  const std::uint64_t interval =
+      kQuorumPollTicks * std::max<std::uint64_t>(reached / kQuorumPollPeers, 1);
+  if (has_changed || ticks_ - sent_at_ >= interval) join_round();
+}
 
 void Quorums::receive(MemberId from, QuorumProbe probe) {
   Probed& known = probes_[from];
@@ -225,16 +253,30 @@ bool Quorums::advance(Recovery& recovery, ConsistencyLevel level) {
   return false;
 }
 
+// Q3. The replica must be filled before it announces, so that it knows its own latest record.
+void Quorums::recover() {
+  using enum ConsistencyLevel;
+  const bool is_filled = !lacks_data_ && !replica_.filling();
+  if (!has_announced_ && is_filled && members_.standing() == Standing::kMember &&
+      !is_reachable(kAll) && is_reachable(kQuorum) && members_.known_to_any() &&
+      !mutants::rebuild_needs_all) {
+    if (!mutants::rebuild_unannounced) members_.announce_rebuild();
+    follow_members();
+    has_announced_ = true;
+  }
+  if (advance(rebuild_, has_announced_ ? kQuorum : kAll) && is_filled) state_.set_rebuilt(false);
+}
+
 void Quorums::update() {
   follow_members();
+  const bool is_joining =
+      members_.standing() == Standing::kJoining && !mutants::joiner_recovers_early;
+  if (is_joining) note_loss();  // Q5
   // A replica changes its actor when it finds that its data directory is an old copy.
   if (std::exchange(actor_, replica_.actor()) != replica_.actor()) note_loss();
   if (has_unmerged_ && replica_.durable_group_hash() == replica_.group_hash()) merge_votes();
   if ((state_.rebuilt() || unsettled_ > 0) && replica_.cluster_version() >= ClusterVersion::k3) {
-    if (state_.rebuilt() && advance(rebuild_, ConsistencyLevel::kAll) && !lacks_data_ &&
-        !replica_.filling()) {
-      state_.set_rebuilt(false);  // Q3
-    }
+    if (state_.rebuilt() && !is_joining) recover();
     if (unsettled_ > 0 && advance(removals_, ConsistencyLevel::kQuorum)) {
       state_.settle_removals(members_.group());  // Q4
       unsettled_ = 0;

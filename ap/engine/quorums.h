@@ -7,18 +7,25 @@
 // `all` needs every member. `quorum` needs that, or more members for it than against it:
 //
 //   for       an intact member that has confirmed, including this one
-//   neutral   a joining member that has confirmed
+//   neutral   a joining member; before cluster version 4, only if it is intact and has confirmed
 //   against   every other member, and each unsettled removal (ap/engine/voter_state.h)
 //
 // Invariants:
 //   Q1  A vote counts only for requests that joined its round or an earlier one.
 //   Q2  A vote counts only while its sender and this replica have the same durable membership.
-//   Q3  A rebuilt replica is intact again after a read at `all`. That includes the origin of any
-//       write that its lost disk has confirmed and that is still in progress.
+//   Q3  A rebuilt replica is intact again after a read at `all`, or after a change of the
+//       membership and then a read at `quorum`.
 //   Q4  A removal is settled after a read at `quorum`.
+//   Q5  A new member counts as rebuilt when it has joined.
 //
-// A member finishes joining only after it has synced with all others. Two quorums therefore share a
-// replica that holds the write, although the members do not agree on the membership by consensus.
+// A lost disk may have confirmed a write that is still in progress. A read at `all` includes the
+// origin of that write. A read at `quorum` may not, but by Q2 its voters can no longer confirm
+// together with the lost disk. The membership is the crash vector of Michael et al., "Recovering
+// Shared Objects Without Stable Storage", DISC 2017.
+//
+// The members do not agree on the membership by consensus, so a member may have joined while this
+// replica still lists it as joining. By Q5 and Q3, it counts only when a quorum knows that and it
+// holds that quorum's writes. No quorum that ignores it can form afterwards.
 #pragma once
 
 #include <array>
@@ -40,7 +47,7 @@ namespace capstan::ap {
 // Throughout, `level` is kQuorum or kAll. update() must not run during a job.
 class Quorums {
  public:
-  Quorums(Replica& replica, const Members& members, const Membership& membership)
+  Quorums(Replica& replica, Members& members, const Membership& membership)
       : replica_(replica), members_(members), membership_(membership) {}
 
   void start(const Table& table, const Recovered& recovered);
@@ -53,6 +60,7 @@ class Quorums {
   // A connected peer counts as reachable while it may still be opening its replica of a new group.
   void set_connected(MemberId peer, bool connected);
 
+  bool is_intact() const { return !state_.rebuilt(); }
   // Why the reachable members cannot confirm `level`, as a clause.
   std::optional<std::string> shortage(ConsistencyLevel level);
   // Returns the round of a read, or of a write that needs the peers to hold `writes`.
@@ -71,7 +79,7 @@ class Quorums {
 
   void receive(MemberId from, QuorumProbe probe);
   void receive(MemberId from, QuorumVote vote);
-  void tick() { ++ticks_; }
+  void tick();
   // Follows the membership and the replica.
   void update();
   // A peer waits for the writes that this replica has not pushed yet.
@@ -109,19 +117,22 @@ class Quorums {
   void merge_votes();
   void note_loss();
   bool advance(Recovery& recovery, ConsistencyLevel level);
+  void recover();
+  bool ignores_joiners() const;
 
   Replica& replica_;
-  const Members& members_;
+  Members& members_;
   const Membership& membership_;
   VoterState state_;
   Actor actor_;
   bool started_empty_ = false, lacks_data_ = false, silent_ = false;
   std::vector<MemberId> excluded_, connected_;
   Recovery rebuild_, removals_;
+  bool has_announced_ = false;  // the membership has changed since the loss
 
   std::uint64_t members_version_ = 0;
   std::map<MemberId, Voter> voters_;
-  std::size_t unsettled_ = 0;
+  std::size_t unsettled_ = 0, reached_ = 0;
 
   std::uint64_t ticks_ = 0, sent_at_ = 0;
   std::uint64_t round_ = 0;  // the last one sent

@@ -106,6 +106,13 @@ void Members::describe_self() {
   group_.merge(std::move(own));
 }
 
+void Members::announce_rebuild() {
+  GroupMember own = *group_.find(config_.self);
+  ++own.version;
+  group_.merge(std::move(own));
+  changed(true);
+}
+
 void Members::changed(bool tell_all) {
   ++version_;
   probe_until_ = ticks_ + kProbeForTicks;

@@ -103,6 +103,9 @@ class Members {
   // member now and then.
   void follow(const std::vector<Member>& members, const std::vector<MemberId>& removed);
 
+  // Changes the hash of the membership and nothing else. See Q3 in ap/engine/quorums.h.
+  void announce_rebuild();
+
   // Default group: this node is leaving and can no longer be reinstated, even after a crash.
   bool must_leave() const { return must_leave_; }
   // Keyspace: stops writes here. The state becomes removed once a member has stored this replica.

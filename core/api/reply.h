@@ -292,6 +292,7 @@ struct StatusResult {
   int cluster_version = 1, max_cluster_version = 1;  // active, and supported by this node
   LifecycleStatus lifecycle;
   Consistency consistency;  // of a request that sets no level
+  std::string no_quorum;    // AP: why this node cannot give `quorum`, as a clause; empty: it can
   // The requests since the start, by ConsistencyLevel.
   std::array<std::uint64_t, kConsistencyLevelNames.size()> requests_by_level = {};
 };

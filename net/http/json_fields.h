@@ -375,6 +375,7 @@ void fields(auto& io, Is<StatusResult> auto& s) {
     }
   });
   io.field("lifecycle", s.lifecycle);
+  io.optional("no_quorum", s.no_quorum);
   io.optional("warnings", s.warnings);
   io.field("errors", s.errors);
 }

@@ -50,8 +50,12 @@ std::string_view word_of(Outcome outcome, Reason reason) {
 }
 
 // Another node may be able to serve the request.
-bool is_node_failure(const Reply& reply) {
+bool is_node_failure(const Reply& reply, const Handler& node) {
   if (reply.reason == Reason::kShuttingDown) return true;
+  // An AP node that cannot give the default level is no longer the primary.
+  const bool lacks_replicas = reply.reason == Reason::kNoQuorum || reply.reason == Reason::kStale ||
+                              reply.reason == Reason::kTimeout;
+  if (reply.mode == Mode::kAp && lacks_replicas) return !node.accepts_writes();
   const std::string_view word = word_of(reply.outcome, reply.reason);
   return reply.mode == Mode::kCp &&
          (word == "CLUSTERDOWN" || word == "UNKNOWN" || reply.reason == Reason::kTimeout);
@@ -254,7 +258,9 @@ std::string RespSession::error_of(const Reply& reply) {
 
 void RespSession::refuse(Refusal refusal) {
   const Reply reply = refused(std::move(refusal));
-  if (!is_node_failure(reply) || !fail_over(next_slot())) reject(error_of(reply));
+  if (!is_node_failure(reply, context().handler) || !fail_over(next_slot())) {
+    reject(error_of(reply));
+  }
 }
 
 void RespSession::finish(Slot& slot, std::size_t from) {
@@ -321,7 +327,7 @@ void RespSession::wrote(Reply&& reply) {
 
 void RespSession::answer(std::uint64_t number, Reply& reply) {
   CAPSTAN_ASSERT(number >= first_ && number - first_ < pipe_.size());
-  if (!is_good(reply) && is_node_failure(reply) && fail_over(number)) return;
+  if (!is_good(reply) && is_node_failure(reply, context().handler) && fail_over(number)) return;
   const Slot& slot = pipe_[number - first_];
   const bool writes = slot.writes;
   std::optional<std::string> error;
@@ -487,7 +493,7 @@ void RespSession::advance_blocked() {
          reply.reason == Reason::kNotLeader || reply.reason == Reason::kLeaderLost);
     if (lacks_quorum && pop.retry_later(error_of(reply))) return;
     if (!is_good(reply)) {
-      if (is_node_failure(reply) && self->fail_over(self->blocked_slot_)) {
+      if (is_node_failure(reply, self->context().handler) && self->fail_over(self->blocked_slot_)) {
         return self->blocked_.reset();
       }
       self->unblock([&](RespWriter& out) { out.error(error_of(reply)); });

@@ -59,13 +59,16 @@ void Lifecycle::set_members(MemberFacts members) {
 void Lifecycle::store_opened(GroupId store, bool damaged, const VersionVector& unsalvaged) {
   replicas_[store] = {};
   replicas_[store].losses.expect(unsalvaged);
-  replicas_[store].verified = was_ready_ || !options_.has_notices;
+  backlog_.store_opened(store, !was_ready_);
   const auto stored = record_.filled.find(store);
   const bool filled = stored != record_.filled.end() ? stored->second : !record_.new_disk;
   if ((!filled || damaged) && options_.has_notices && !mutants::empty_is_filled) {
     set_filled(store, false);
   }
-  for (auto& [member, link] : links_) link.answered = false;
+  for (auto& [member, link] : links_) {
+    link.answered = false;
+    link.asked_at.reset();
+  }
   has_news_ = true;
 }
 
@@ -75,7 +78,9 @@ void Lifecycle::store_closed(GroupId store) {
 }
 
 void Lifecycle::connected(const PeerGreeting& peer) {
-  links_[peer.member] = {greeting_of(peer), peer.disk};
+  const Link& link = links_[peer.member] = {greeting_of(peer), peer.disk};
+  backlog_.connected(peer.member, link.greeting ? link.greeting->presence : std::nullopt,
+                     !was_ready_);
   contenders_.erase(peer.member);
   rejections_.connected(peer.member);
   has_news_ = true;
@@ -83,6 +88,7 @@ void Lifecycle::connected(const PeerGreeting& peer) {
 
 void Lifecycle::disconnected(MemberId peer) {
   if (links_.erase(peer) == 0) return;
+  backlog_.disconnected(peer);
   for (auto& [store, replica] : replicas_) {
     if (replica.fill) replica.fill->forget(peer);
   }
@@ -185,16 +191,18 @@ PeerVerdict Lifecycle::second_process(const PeerGreeting& peer, const LiveLink& 
 
 LifecycleGreeting Lifecycle::greeting() const {
   const bool is_member = standing_ == NodeStanding::kMember && record_.founding;
+  const bool serves = state_ == LifecycleState::kServing;
   return {options_.run, record_.founding, is_member ? members_.present.size() : 0,
-          record_.was_damaged};
+          record_.was_damaged, serves ? backlog_.presence() : Presence()};
 }
 
 // ---- A step -------------------------------------------------------------------------------------
 
 bool Lifecycle::needs_replicas() const {
-  return has_news_ || is_unverified() || std::ranges::any_of(replicas_, [](const auto& each) {
-           return each.second.fill || each.second.losses.is_watching();
-         });
+  const auto is_watched = [](const auto& each) {
+    return each.second.fill || each.second.losses.is_watching();
+  };
+  return has_news_ || backlog_.needs_updates() || std::ranges::any_of(replicas_, is_watched);
 }
 
 Lifecycle::Output Lifecycle::step(const NodeFacts& facts,
@@ -203,11 +211,17 @@ Lifecycle::Output Lifecycle::step(const NodeFacts& facts,
   if (!started_at_) started_at_ = now_;
   standing_ = facts.standing;
   log_recovering_ = facts.log_recovering;
+  const bool has_replicas = needs_replicas();
   has_news_ = false;
+  backlog_.pass(now_);
   Output out;
   for (const auto& [from, notice] : std::exchange(inbox_, {})) take_notice(from, notice, replicas);
   if (!record_.founding) out.founded = try_founding(facts);
   follow_replicas(replicas);
+  if (has_replicas) {
+    const bool waits = options_.has_notices && !facts.witness;
+    backlog_.update(waits ? sources() : std::vector<ReplicaFill::Source>(), replicas);
+  }
   follow_standing(facts);
   send_notices(replicas, out);
 
@@ -217,7 +231,8 @@ Lifecycle::Output Lifecycle::step(const NodeFacts& facts,
     trace(Level::kInfo, "lifecycle", options_.name + " is in the state " + name, {{"state", name}});
   }
   if (facts.available && facts.keyspace_problem.empty()) keyspaces_open_at_ = now_;
-  if (now.ready()) {
+  const bool lacks_only_level = now.state == LifecycleState::kServing && now.is_of_replicas;
+  if (now.ready() || (lacks_only_level && now.keyspace_problem.empty())) {
     CAPSTAN_ASSERT(now.state == LifecycleState::kServing && !is_filling());  // L1
     was_ready_ = true;
     record_.new_disk = record_.was_damaged = false;
@@ -237,6 +252,7 @@ void Lifecycle::take_notice(MemberId from, const LifecycleNotice& notice,
   const bool same_cluster = notice.founding && take_founding(*notice.founding);
   if (!notice.replicas) return;
   link.answered = true;
+  backlog_.take(from, *notice.replicas);
   for (const ReplicaReport& report : *notice.replicas) {
     const auto own = std::ranges::find(replicas, report.store, &ReplicaFacts::store);
     if (own == replicas.end()) continue;
@@ -247,7 +263,6 @@ void Lifecycle::take_notice(MemberId from, const LifecycleNotice& notice,
       set_filled(report.store, false);
     }
     Replica& replica = replicas_.at(report.store);
-    replica.verified = replica.verified || report.filled;
     if (replica.fill) replica.fill->take(from, report);
   }
 }
@@ -270,6 +285,7 @@ bool Lifecycle::take_founding(const Founding& theirs) {
   // A founder lacks nothing. The member of a later cluster may lack everything.
   if (options_.mode == Mode::kAp && (before ? !related : is_founder())) {
     for (const auto& [store, replica] : replicas_) set_filled(store, !before);
+    if (!before) backlog_.founded();
   }
   return true;
 }
@@ -314,6 +330,7 @@ bool Lifecycle::try_founding(const NodeFacts& facts) {
     record_.founding->founders.clear();  // the members fill each other
   } else {
     for (const auto& [store, replica] : replicas_) set_filled(store, true);
+    backlog_.founded();
   }
   for (auto& [member, link] : links_) link.answered = false;
   return !mutants::founds_version_1;
@@ -325,7 +342,6 @@ void Lifecycle::set_filled(GroupId store, bool filled) {
   if (filled) {
     replica.fill.reset();
     replica.closed_at.reset();
-    replica.verified = true;
   }
   record_.filled[store] = filled || mutants::fill_forgotten;
 }
@@ -356,13 +372,9 @@ void Lifecycle::follow_replicas(const std::vector<ReplicaFacts>& replicas) {
   if (replicas.empty()) return;
   const std::vector<ReplicaFill::Source> others = sources();
   const bool all_connected = std::ranges::all_of(others, &ReplicaFill::Source::connected);
-  const bool has_older_peer = !std::ranges::all_of(others, &ReplicaFill::Source::reports);
   for (const ReplicaFacts& own : replicas) {
     Replica& replica = replicas_.at(own.store);
     replica.bytes = own.bytes;
-    if (!replica.opened_at) replica.opened_at = now_;
-    replica.verified = replica.verified || others.empty() || has_older_peer ||
-                       now_ - *replica.opened_at >= kVerifyWithin;
     for (const MemberId peer : left) replica.losses.peer_left(peer, own);
     const bool had_loss = replica.losses.lost() > 0;
     if (replica.losses.is_watching())
@@ -377,7 +389,7 @@ void Lifecycle::follow_replicas(const std::vector<ReplicaFacts>& replicas) {
 }
 
 void Lifecycle::send_notices(const std::vector<ReplicaFacts>& replicas, Output& out) {
-  const bool keeps_asking = !record_.founding || is_filling() || is_unverified();
+  const bool keeps_asking = !record_.founding || is_filling() || backlog_.is_returning();
   for (auto& [member, link] : links_) {
     if (!link.greeting) continue;
     const bool asks = (keeps_asking || !link.answered) &&
@@ -466,8 +478,12 @@ bool Lifecycle::is_filling() const {
   return std::ranges::any_of(replicas_, [](const auto& each) { return bool(each.second.fill); });
 }
 
-bool Lifecycle::is_unverified() const {
-  return std::ranges::any_of(replicas_, [](const auto& each) { return !each.second.verified; });
+std::string Lifecycle::backlog_text(const Backlog::Lack& lack) const {
+  if (lack.writes == 0) return options_.name + " has not compared its data with its peers yet";
+  const auto peer = std::ranges::find(members_.present, lack.peer, &MemberFacts::Entry::id);
+  return options_.name + " is fetching " + std::to_string(lack.writes) +
+         (lack.writes == 1 ? " write" : " writes") + " that it has missed from " +
+         (peer != members_.present.end() ? peer->name : id_text(lack.peer));
 }
 
 Lifecycle::Assessment Lifecycle::assess_node(const NodeFacts& facts) const {
@@ -496,10 +512,11 @@ Lifecycle::Assessment Lifecycle::assess_node(const NodeFacts& facts) const {
     return {kRebuilding, name + " lacks data that the other members have, and is fetching it"};
   }
   if (facts.log_behind) return {kCatchingUp, name + " is too far behind the leader to commit"};
-  if (is_unverified()) return {kCatchingUp, name + " has not compared its data with a peer yet"};
-  if (!facts.default_available.value_or(facts.available))
-    return {kServing, name + " cannot commit a write now; see /api/v1/status"};
-  return {kServing};
+  const bool is_available = facts.default_available.value_or(facts.available);
+  const auto lack = options_.has_notices ? backlog_.lack(facts.now.monotonic) : std::nullopt;
+  if (lack) return {kCatchingUp, backlog_text(*lack), "", is_available};
+  if (!is_available) return {kServing, name + " cannot commit a write now; see /api/v1/status"};
+  return {kServing, facts.level_problem, "", !facts.level_problem.empty()};
 }
 
 Lifecycle::Assessment Lifecycle::assess(const NodeFacts& facts) const {

@@ -14,6 +14,8 @@
 // Filling. Every AP store of a new disk is unfilled. So is a store that lacks writes which all
 // members once had, such as an old copy. Raft tracks the same for the CP store (cp/raft/raft.h).
 //
+// Catching up. A node that returns with its data fetches its peers' backlog (backlog.h).
+//
 // Invariants:
 //   L1  A node is ready only in the state serving, and then all its stores are filled.
 //   L2  An unfilled store answers clients only while the node has met no cluster. No AP keyspace
@@ -34,6 +36,7 @@
 
 #include "core/api/peer_greeting.h"
 #include "core/api/reply.h"
+#include "node/lifecycle/backlog.h"
 #include "node/lifecycle/lifecycle_facts.h"
 #include "node/lifecycle/lifecycle_formats.h"
 #include "node/lifecycle/loss_detector.h"
@@ -74,8 +77,6 @@ class Lifecycle {
  public:
   // An AP majority waits this long for a member that may have the data. Peers redial sooner.
   static constexpr Micros kFoundingDelay = 450 * kMillisecond;
-  // A restarted node waits this long for a peer that could prove its directory outdated.
-  static constexpr Micros kVerifyWithin = kSecond;
   // Requests wait this long for a fill before they are refused.
   static constexpr Micros kFillWait = 2 * kSecond;
   // A removed node keeps running this long, so that the reply to its removal can leave.
@@ -111,6 +112,7 @@ class Lifecycle {
   // The cluster stores its own member list, so handshakes no longer compare the flags.
   bool formed() const { return formed_; }
   bool has_link() const { return !links_.empty(); }
+  bool has_link(MemberId peer) const { return links_.contains(peer); }
   bool reported_removed() const { return reported_removed_; }
   enum class Gate : std::uint8_t { kOpen, kWait, kClosed };
   Gate gate(GroupId store) const;
@@ -134,6 +136,8 @@ class Lifecycle {
     LifecycleState state;
     // Why the node is not ready. It is ready if both are empty.
     std::string problem = {}, keyspace_problem = {};
+    // `problem` is the backlog or the default level of the AP stores.
+    bool is_of_replicas = false;
     bool ready() const { return problem.empty() && keyspace_problem.empty(); }
   };
   Assessment assess(const NodeFacts& facts) const;
@@ -148,8 +152,7 @@ class Lifecycle {
   };
   struct Replica {
     std::optional<ReplicaFill> fill;  // set while the store is unfilled
-    std::optional<Micros> opened_at = {}, closed_at = {};
-    bool verified = false;  // a filled peer has reported on the store, or the wait is over
+    std::optional<Micros> closed_at = {};
     std::uint64_t bytes = 0;
     LossDetector losses = {};
   };
@@ -180,7 +183,7 @@ class Lifecycle {
   std::optional<std::string> rejection() const;
   Assessment assess_node(const NodeFacts& facts) const;
   bool is_filling() const;
-  bool is_unverified() const;
+  std::string backlog_text(const Backlog::Lack& lack) const;
   std::optional<NodeFacts::Copy> copy_progress(const NodeFacts& facts) const;
 
   const LifecycleOptions options_;
@@ -190,6 +193,7 @@ class Lifecycle {
   std::map<MemberId, Contender> contenders_;
   std::map<GroupId, Replica> replicas_;
   PeerRejections rejections_;
+  Backlog backlog_{options_.self};
 
   // Inputs for the next step.
   std::vector<std::pair<MemberId, LifecycleNotice>> inbox_;
@@ -203,7 +207,8 @@ class Lifecycle {
   std::optional<Micros> started_at_, removed_at_, keyspaces_open_at_;
   std::optional<Progress> progress_;
   bool formed_ = false, reported_removed_ = false, stopping_ = false;
-  bool was_ready_ = false, log_recovering_ = false;
+  bool was_ready_ = false;  // but for the default level, which depends on the other members
+  bool log_recovering_ = false;
 };
 
 }  // namespace capstan::node

@@ -52,6 +52,8 @@ struct NodeFacts {
   std::string conflict = {};          // the committed log conflicts with the leader's
   std::string keyspace_problem = {};  // why some keyspace cannot be served
   bool keyspace_opening = false;      // the problem is only that its store is not open yet
+  std::string level_problem = {};     // why the cluster's default level keeps the node unready
+  bool witness = false;
 };
 
 // One AP store.
@@ -68,6 +70,7 @@ struct ReplicaFacts {
   std::uint64_t bytes = 0;
   bool complete = true;  // false while the engine is joining, repairing, quarantined or removed
   std::vector<Peer> peers = {};
+  bool retired = false;  // it no longer replicates
 };
 
 }  // namespace capstan::node

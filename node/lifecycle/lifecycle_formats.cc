@@ -56,6 +56,12 @@ void lifecycle_fields(auto io, Like<LifecycleGreeting> auto& greeting) {
   io.flags(greeting.was_damaged);
 }
 
+// Follows the greeting from release 0.4.0 on.
+void lifecycle_fields(auto io, Like<Presence> auto& presence) {
+  io.enumeration(presence.side, Presence::Side::kMajority);
+  io.varint(presence.writes);
+}
+
 void lifecycle_fields(auto io, Like<LifecycleNotice> auto& notice) {
   io.flags(notice.asks);
   maybe_fields(io, notice.founding, kAsFounding);
@@ -108,7 +114,7 @@ void Founding::merge(const Founding& other) {
 
 std::string encode_lifecycle(const LifecycleRecord& record) { return lifecycle_bytes(record); }
 std::string encode_lifecycle(const LifecycleGreeting& greeting) {
-  return lifecycle_bytes(greeting);
+  return lifecycle_bytes(greeting) + (greeting.presence ? lifecycle_bytes(*greeting.presence) : "");
 }
 std::string encode_lifecycle(const LifecycleNotice& notice) { return lifecycle_bytes(notice); }
 
@@ -116,7 +122,11 @@ std::optional<LifecycleRecord> decode_lifecycle_record(ByteView bytes) {
   return lifecycle_value<LifecycleRecord>(bytes);
 }
 std::optional<LifecycleGreeting> decode_lifecycle_greeting(ByteView bytes) {
-  return lifecycle_value<LifecycleGreeting>(bytes);
+  Reader in(bytes);
+  LifecycleGreeting greeting;
+  lifecycle_fields(Fields(in), greeting);
+  if (in.ok() && !in.done()) lifecycle_fields(Fields(in), greeting.presence.emplace());
+  return in.ok() ? std::optional(std::move(greeting)) : std::nullopt;
 }
 std::optional<LifecycleNotice> decode_lifecycle_notice(ByteView bytes) {
   return lifecycle_value<LifecycleNotice>(bytes);

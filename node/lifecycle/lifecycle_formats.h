@@ -44,12 +44,20 @@ struct LifecycleRecord {
   friend bool operator==(const LifecycleRecord&, const LifecycleRecord&) = default;
 };
 
+// Decides which of two nodes waits for the other's writes (node/lifecycle/backlog.h).
+struct Presence {
+  enum class Side : std::uint8_t { kReturning, kMinority, kMajority };
+  Side side = Side::kReturning;
+  std::uint64_t writes = 0;  // that the AP stores of the node hold; exact for a minority
+};
+
 // Part of the peer handshake.
 struct LifecycleGreeting {
   std::uint64_t run = 0;  // random for each process
   std::optional<Founding> founding = {};
   std::uint64_t members = 0;  // of the sender's cluster; 0: the sender is no full member yet
   bool was_damaged = false;   // as in its record
+  std::optional<Presence> presence = {};  // nullopt before release 0.4.0
 };
 
 struct ReplicaReport {

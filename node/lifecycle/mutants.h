@@ -28,6 +28,14 @@ CAPSTAN_NODE_MUTANT(outdated_keyspace_serves);  // keyspaces take writes during 
 CAPSTAN_NODE_MUTANT(former_replica_trusted);    // a replica that has left proves a peer outdated
 CAPSTAN_NODE_MUTANT(removed_member_rebuilds);   // a removed member is told that it lacks data
 CAPSTAN_NODE_MUTANT(unacknowledged_is_loss);    // a write that its origin never stored counts
+CAPSTAN_NODE_MUTANT(backlog_ignored);           // the first report of a peer makes a node ready
+CAPSTAN_NODE_MUTANT(backlog_target_moves);      // a returning node waits for the latest report
+CAPSTAN_NODE_MUTANT(backlog_single_round);      // it ignores the writes made during a long wait
+CAPSTAN_NODE_MUTANT(missed_keyspace_ready);     // and the keyspaces created during its absence
+CAPSTAN_NODE_MUTANT(pause_unnoticed);           // a node is ready when it resumes
+CAPSTAN_NODE_MUTANT(heal_unnoticed);            // the minority stays ready after a heal
+CAPSTAN_NODE_MUTANT(both_sides_wait);           // a heal makes every node unready
+CAPSTAN_NODE_MUTANT(brief_stall_unready);       // a reconnect makes a node unready at once
 
 #undef CAPSTAN_NODE_MUTANT
 

@@ -214,6 +214,7 @@ NodeFacts LifecycleDriver::facts(Now now) const {
     if (const auto transfer = engine->incoming_transfer()) {
       facts.log_copy = {transfer->done_bytes, transfer->total_bytes};
     }
+    facts.witness = engine->is_witness();
     facts.conflict = engine->log_conflict().value_or("");
     // A member that was filled later has an incarnation above 0.
     if (!lifecycle_.record().founding && hard.standing == cp::Standing::kNormal &&
@@ -232,6 +233,7 @@ std::vector<ReplicaFacts> LifecycleDriver::replica_facts() const {
     const ap::Engine& engine = *groups_.find(store)->ap();
     ReplicaFacts& facts = all.emplace_back(store, &engine.durable_vector(), &engine.stable_vector(),
                                            engine.stored_bytes());
+    facts.retired = groups_.find(store)->retired;
     // A removed replica has no peers, so all its writes look stable.
     const ap::Standing standing = engine.members().standing();
     facts.complete = !engine.filling() && engine.admission().serves() &&

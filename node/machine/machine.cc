@@ -74,6 +74,8 @@ void Machine::check_keyspaces(NodeFacts& facts) const {
             ? access_->store_is_current()
             : facts.available && (rules().own().mode == Mode::kAp || log()->ready());
   }
+  LevelProblems levels = level_problems();
+  facts.level_problem = std::move(levels.refusal.empty() ? levels.uncounted : levels.refusal);
   if (lacks_keyspaces() || (cp_engine() != nullptr && !cp_engine()->knows_keyspaces())) {
     facts.keyspace_problem = name + " has not loaded the keyspace list and cannot serve keys";
   }
@@ -170,7 +172,7 @@ void Machine::negotiate_version() {
 bool Machine::can_commit() const {
   const Engine* engine = default_keyspace_engine();
   return !stopping_ && !lifecycle().refusal() && engine != nullptr && engine->ready() &&
-         access_->store_is_current();
+         access_->store_is_current() && level_problems().refusal.empty();
 }
 
 void Machine::warn_of_open_peer_port() {
@@ -322,7 +324,14 @@ StatusResult Machine::describe(const KeyspaceRule& rule) const {
   lifecycle().describe(lifecycle_->facts(now()), status.lifecycle);
   if (const auto& why = lifecycle().refusal()) status.errors.push_back(why->detail);
   if (!status.lifecycle.data_loss.empty()) status.errors.push_back(status.lifecycle.data_loss);
+  const ap::Engine* replica = rule.mode == Mode::kAp ? group_of(rule) : nullptr;
+  if (replica != nullptr && versions().active >= ClusterVersion::k3) {
+    status.no_quorum = replica->level_shortage({ConsistencyLevel::kQuorum}).value_or("");
+  }
   if (!own) return status;
+  LevelProblems levels = level_problems();
+  if (!levels.refusal.empty()) status.errors.push_back(std::move(levels.refusal));
+  std::ranges::move(levels.warnings, std::back_inserter(status.warnings));
   if (removals_.warning()) status.warnings.push_back(*removals_.warning());
   std::ranges::copy(backups_.warnings(), std::back_inserter(status.warnings));
   for (const std::string& path :

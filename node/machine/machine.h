@@ -152,8 +152,15 @@ class Machine {
   // A node is ready if another node may be stopped. The server adds the state of the disks.
   Lifecycle::Assessment assess() const { return lifecycle().assess(lifecycle_->facts(now())); }
   bool ready() const { return assess().ready(); }
-  // The default keyspace accepts writes on this node.
+  // The default keyspace accepts writes on this node, and the cluster's default level is served.
   bool can_commit() const;
+  // Sentences about the default levels of the AP keyspaces. An empty one means no problem.
+  struct LevelProblems {
+    std::string refusal;    // requests at the cluster's default level are refused
+    std::string uncounted;  // they are served, but the loss of another member may end that
+    std::vector<std::string> warnings;  // these do not affect the readiness
+  };
+  LevelProblems level_problems() const;
   std::size_t pending() const { return pending_.size(); }
   Mode mode() const { return config_.mode; }
   const KeyspaceRules& rules() const { return groups_.rules(); }

@@ -91,7 +91,12 @@ net::Health HealthMonitor::assess(const Machine& machine,
   if (const cp::Engine* engine = machine.cp_engine()) {
     found.stalled = engine->trouble().value_or(found.stalled);
   }
-  const Lifecycle::Assessment lifecycle = machine.assess();
+  Lifecycle::Assessment lifecycle = machine.assess();
+  // A failure of the check `quorum` tells etcd's tools that Raft has no leader.
+  const bool is_cp = machine.rules().own().mode == Mode::kCp;
+  if (is_cp && lifecycle.is_of_replicas) {
+    lifecycle.keyspace_problem = std::exchange(lifecycle.problem, {});
+  }
   if (found.closed.empty()) found.closed = lifecycle.keyspace_problem;
 
   constexpr std::size_t kChecksMax = 7;
@@ -103,7 +108,7 @@ net::Health HealthMonitor::assess(const Machine& machine,
   check("loop", "");
   check("disk", found.dead);
   check("progress", found.stalled);
-  check(machine.rules().own().mode == Mode::kCp ? "quorum" : "open", lifecycle.problem);
+  check(is_cp ? "quorum" : "open", lifecycle.problem);
   check("space", found.full);
   if (!found.corrupted.empty()) check("sound", found.corrupted);
   if (!found.closed.empty()) check("keyspaces", found.closed);

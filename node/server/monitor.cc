@@ -35,7 +35,11 @@ void Monitor::track_outage() {
     was_ready_ = true;
     return;
   }
-  // The engine logs the start of an outage, with its cause.
+  // The CP engine logs the start of its outages, with their cause.
+  if (!outage_ && was_ready_) {
+    const std::string cause = node_.machine.level_problems().refusal;
+    if (!cause.empty()) trace(Level::kWarn, "quorum_lost", cause);
+  }
   if (!outage_) outage_ = {.since = now(), .logged_at = now(), .failed_before = failed};
   if (now() - outage_->logged_at < kReminderInterval) return;
   outage_->logged_at = now();

@@ -86,6 +86,17 @@ TEST_CASE("status: a cut that a third bridges is named as such") {
   CHECK(status_table(nodes).ends_with(line));
 }
 
+TEST_CASE("status: an AP cluster has no quorum if no responding node has one") {
+  auto nodes = views({{"n1", "replica", {}}, {"n2", "replica", {"n3"}}, {"n3", "replica", {"n2"}}},
+                     Mode::kAp);
+  nodes[0].status->no_quorum = "reaches 1 of 3 replicas";
+  CHECK(!status_table(nodes).contains("no quorum"));
+  nodes[1].status->no_quorum = "reaches 2 of 3 replicas, and one is rebuilt";
+  nodes[2].status.reset();
+  CHECK(status_table(nodes).contains(
+      "\nno quorum: n2 reaches 2 of 3 replicas, and one is rebuilt\n"));
+}
+
 TEST_CASE("status: a node that does not answer is on no side and not counted as equal") {
   auto nodes = views({{"n1", "replica", {"n2"}}, {"n2", "replica", {"n1"}}}, Mode::kAp);
   CHECK(status_table(nodes).find("2 of 2 replicas respond   converged") != std::string::npos);

@@ -17,6 +17,7 @@
 #include "tests/sim/keyspace_scenarios.h"
 #include "tests/sim/level_scenarios.h"
 #include "tests/sim/membership_scenarios.h"
+#include "tests/sim/readiness_scenarios.h"
 #include "tests/sim/recovery_scenarios.h"
 #include "tests/sim/redelivery_scenarios.h"
 
@@ -256,6 +257,41 @@ TEST_CASE("cluster mutants: a write at quorum reads first") {
 TEST_CASE("cluster mutants: a request waits only for a quorum that is possible") {
   check_scenario_catches(ap::mutants::opening_peer_unreachable, quorum_requests_cross_switches);
   check_scenario_catches(ap::mutants::rebuilt_peer_awaited, quorum_needs_rebuilt_peer);
+}
+
+TEST_CASE("cluster mutants: a returning node is ready when it has its backlog") {
+  const auto returns = [](Absence absence, Missed missed) {
+    return [=] { return node_returns(Mode::kAp, absence, missed); };
+  };
+  using enum Absence;
+  using enum Missed;
+  check_scenario_catches(node::mutants::backlog_ignored, returns(kRestart, kDefaultKeyspace));
+  check_scenario_catches(node::mutants::pause_unnoticed, returns(kPause, kDefaultKeyspace));
+  check_scenario_catches(node::mutants::heal_unnoticed, returns(kPartition, kDefaultKeyspace));
+  check_scenario_catches(node::mutants::missed_keyspace_ready, returns(kPartition, kNewKeyspace));
+  check_scenario_catches(node::mutants::both_sides_wait,
+                         [] { return minorities_heal({{0}, {1}, {2}}, 3); });
+  check_scenario_catches(node::mutants::backlog_target_moves, node_returns_under_load);
+  check_scenario_catches(node::mutants::backlog_single_round, backlog_grows_during_wait);
+  check_scenario_catches(node::mutants::brief_stall_unready, node_stalls_briefly);
+}
+
+TEST_CASE("cluster mutants: a ready node serves the default level") {
+  check_scenario_catches(node::mutants::default_level_ignored,
+                         [] { return node_is_isolated_at("quorum"); });
+  check_scenario_catches(node::mutants::uncounted_replica_ready,
+                         [] { return disks_are_replaced_at_quorum(3, 0); });
+  check_scenario_catches(node::mutants::upgrade_awaits_level, upgrade_is_paced_at_quorum);
+  check_scenario_catches(ap::mutants::rebuilt_peers_unpolled, four_of_five_have_no_quorum);
+}
+
+TEST_CASE("cluster mutants: a replacement keeps the quorum, and quorums overlap") {
+  check_scenario_catches(ap::mutants::joiner_blocks_quorum,
+                         [] { return dead_member_is_replaced(DefaultOf::kServe, true); });
+  check_scenario_catches(ap::mutants::joiner_recovers_early, joins_are_hidden_from_a_quorum);
+  check_scenario_catches(ap::mutants::rebuild_needs_all,
+                         [] { return disks_are_replaced_at_quorum(5, 1); });
+  check_scenario_catches(ap::mutants::rebuild_unannounced, lost_disk_has_confirmed);
 }
 
 TEST_CASE("cluster mutants: a refused read is not repeated at once") {

@@ -2,6 +2,7 @@
 
 #include "core/util/hash.h"
 #include "tests/sim/lifecycle_oracle.h"
+#include "tests/sim/readiness_oracle.h"
 
 namespace capstan::sim {
 
@@ -18,6 +19,10 @@ Cluster::Cluster(std::uint64_t seed, Options drawn, Counters& counts, Hooks hook
   };
   hooks.turned = [this, then = hooks.turned, oracle = LifecycleOracle(*this)](int node) mutable {
     faults->node_turned(node);
+    oracle.turned(node);
+    then(node);
+  };
+  hooks.turned = [then = hooks.turned, oracle = ReadinessOracle(*this)](int node) mutable {
     oracle.turned(node);
     then(node);
   };

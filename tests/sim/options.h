@@ -125,6 +125,8 @@ struct Options {
   bool win_cut = false;      // CP: a leader is cut off when it has won
   bool fence_crash = false;  // CP: a member dies when it has read that a keyspace is fenced
 
+  Consistency consistency = {};  // as serve --consistency; only scenarios set it
+
   double tick_drift = 0;  // of each node's ticks, at most this share fast or slow
 };
 

@@ -183,6 +183,7 @@ void SimNode::start() {
   node::MachineConfig config;
   config.mode = options_.mode;
   config.new_address = new_address;
+  config.consistency = options_.consistency;
   config.engine = engine_config(identity);
   for (const SimMember& member : members_) {
     config.order.push_back(member.id);

@@ -97,7 +97,9 @@ TEST_CASE_FIXTURE(LifecycleCluster, "lifecycle: only a replica that lacks stable
   link(n1, behind);
   link(n1, old_copy);
   run(5 * kSecond);
-  CHECK((n1.ready() && behind.ready()));
+  CHECK(n1.ready());
+  CHECK(behind.lifecycle.state() == LifecycleState::kCatchingUp);
+  CHECK(behind.lifecycle.gate(kOnlyStore) == StoreGate::kOpen);
   CHECK(old_copy.lifecycle.state() == LifecycleState::kRebuilding);
 }
 
@@ -178,6 +180,35 @@ TEST_CASE_FIXTURE(LifecycleCluster, "lifecycle: a removed CP member is told so a
   CHECK(!n3.lifecycle.must_exit());
   run(Lifecycle::kExitDelay);
   CHECK(n3.lifecycle.must_exit());
+}
+
+TEST_CASE_FIXTURE(LifecycleCluster, "lifecycle: a returning node waits for a peer's first report") {
+  LifecycleNode &n1 = add_filled(1, 2), &n2 = add_filled(2, 2);
+  const Actor writer{{77}, 1};
+  n1.held.raise(writer, {2000});
+  link(n1, n2);
+  run(kSecond * 3 / 4);
+  CHECK(n2.status().unready.at(0).starts_with("n2 is fetching 1000 writes"));
+  SUBCASE("the peer keeps writing") {
+    n1.held.raise(writer, {9000});
+    run(kSecond / 8);
+    n2.held.raise(writer, {2000});
+  }
+  SUBCASE("the peer loses the writes") { n1.held = kAllWrites; }
+  SUBCASE("the peer becomes unreachable") { unlink(n1); }
+  run(kSecond / 2 + 2 * kTick);
+  CHECK(n2.ready());
+}
+
+TEST_CASE("lifecycle formats: the greeting of release 0.3.0 is a prefix, and has no presence") {
+  LifecycleGreeting greeting{7, Founding::by({{3}}, 5), 3};
+  const std::string old_bytes = encode_lifecycle(greeting);
+  CHECK(!decode_lifecycle_greeting(old_bytes).value().presence);
+  greeting.presence = {Presence::Side::kMinority, 300};
+  const std::string bytes = encode_lifecycle(greeting);
+  CHECK(bytes == old_bytes + "\x01\xac\x02");
+  CHECK(decode_lifecycle_greeting(bytes + "later").value().presence.value().writes == 300);
+  CHECK(!decode_lifecycle_greeting(bytes.substr(0, bytes.size() - 1)));
 }
 
 TEST_CASE("lifecycle formats: a truncated value is rejected, and appended bytes are ignored") {
