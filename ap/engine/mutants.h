@@ -54,7 +54,7 @@ CAPSTAN_ENGINE_MUTANT(joiner_blocks_quorum);       // a joining member counts to
 CAPSTAN_ENGINE_MUTANT(joiner_recovers_early);      // it counts although no quorum knows of its join
 CAPSTAN_ENGINE_MUTANT(rebuild_needs_all);          // one absent member keeps a rebuilt replica out
 CAPSTAN_ENGINE_MUTANT(rebuild_unannounced);        // the votes of its lost disk stay valid
-CAPSTAN_ENGINE_MUTANT(rebuilt_peers_unpolled);     // only a request finds out that a peer is rebuilt
+CAPSTAN_ENGINE_MUTANT(rebuilt_peers_unpolled);  // only a request finds out that a peer is rebuilt
 
 #undef CAPSTAN_ENGINE_MUTANT
 

@@ -15,7 +15,7 @@
 // Invariants:
 //   B1  A node on the majority side never waits for a peer.
 //   B2  A heal leaves the node of the highest rank ready.
-//   B3  A node waits only for connected peers, except for kSearch after a start or a pause.
+//   B3  A node waits only for connected peers, except during the first kSearch of a return.
 #pragma once
 
 #include <cstdint>
@@ -31,8 +31,7 @@ namespace capstan::node {
 
 class Backlog {
  public:
-  // After a start or a pause, a node waits this long for its peers to connect and open their
-  // stores.
+  // A returning node waits this long for its peers to connect and open their stores.
   static constexpr Micros kSearch = kSecond;
   // A shorter gap between two updates is no pause. After a shorter loss of its links, a node has as
   // long to catch up before it reports a lack, so that a stall under load changes no readiness.

@@ -69,7 +69,7 @@ CAPSTAN_NODE_MUTANT(new_log_not_awaited);         // a new disk is ready before 
 // Readiness at the default level
 CAPSTAN_NODE_MUTANT(default_level_ignored);    // a node that refuses the default level is ready
 CAPSTAN_NODE_MUTANT(uncounted_replica_ready);  // so is a replica that counts in no quorum yet
-CAPSTAN_NODE_MUTANT(upgrade_awaits_level);     // a level of a later cluster version keeps it unready
+CAPSTAN_NODE_MUTANT(upgrade_awaits_level);  // a level of a later cluster version keeps it unready
 
 #undef CAPSTAN_NODE_MUTANT
 

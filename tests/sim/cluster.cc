@@ -22,8 +22,10 @@ Cluster::Cluster(std::uint64_t seed, Options drawn, Counters& counts, Hooks hook
     oracle.turned(node);
     then(node);
   };
-  hooks.turned = [then = hooks.turned, oracle = ReadinessOracle(*this)](int node) mutable {
-    oracle.turned(node);
+  // Each node gets a copy of the hooks, and this oracle compares the nodes.
+  const auto readiness = std::make_shared<ReadinessOracle>(*this);
+  hooks.turned = [then = hooks.turned, readiness](int node) {
+    readiness->turned(node);
     then(node);
   };
   std::vector<Port*> ports;

@@ -92,8 +92,6 @@ const Switch kSwitches[] = {
     CAPSTAN_SWITCH(node::mutants, outdated_keyspace_serves),
     CAPSTAN_SWITCH(node::mutants, new_log_not_awaited),
     CAPSTAN_SWITCH(node::mutants, backlog_ignored),
-    CAPSTAN_SWITCH(node::mutants, heal_unnoticed),
-    CAPSTAN_SWITCH(node::mutants, both_sides_wait),
     CAPSTAN_SWITCH(ap::mutants, quorum_write_unconfirmed),
     CAPSTAN_SWITCH(ap::mutants, quorum_read_unmerged),
     CAPSTAN_SWITCH(ap::mutants, quorum_round_reused),

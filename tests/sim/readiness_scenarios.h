@@ -104,7 +104,14 @@ inline std::string node_returns(Mode mode, Absence absence, Missed missed) {
   if (is_isolated_ap) world.put(2, "of the minority");
   if (is_isolated_ap && !world.is_ready(2)) return "an isolated node is unready";
 
-  world.stall_writes_to({0, 1, 2});
+  // The node meets its peers before the Raft log tells it of the new keyspace.
+  const Micros log_from =
+      missed == Missed::kNewKeyspace ? world.cluster.world.now() + 700 * kMillisecond : 0;
+  world.cluster.net->drop = [&](int, int to, const node::PeerMessage& message) {
+    const bool is_log = to == 2 && std::holds_alternative<cp::Message>(message);
+    return QuietCluster::carries_ap_writes(message) ||
+           (is_log && world.cluster.world.now() < log_from);
+  };
   if (absence == Absence::kRestart) node.start();
   if (absence == Absence::kPause) {
     node.resume();
@@ -230,6 +237,7 @@ inline std::string readiness_follows_requests(ReadinessCluster& world) {
   for (const bool is_split : {true, false}) {
     world.set_links(2, is_split ? &Network::block : &Network::unblock);
     world.cluster.wait(5 * kSecond);
+    if (world.cluster.world.failed()) break;
     for (const int node : {0, 2}) {
       const bool is_ready = world.is_ready(node), is_primary = world.machine(node).can_commit();
       const bool serves = ask_at(world, node, "default", kLevelGet).outcome != Outcome::kFailed &&
