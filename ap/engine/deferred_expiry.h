@@ -10,6 +10,7 @@
 #include "ap/replica/replica.h"
 #include "core/api/reply.h"
 #include "core/api/request.h"
+#include "datatypes/data_command.h"
 
 namespace capstan::ap {
 

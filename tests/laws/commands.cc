@@ -305,6 +305,7 @@ Commands KeyState::create(const std::string& key, std::int64_t lease) const {
 
 std::vector<std::string> key_types() {
   std::vector<std::string> types;
+  types.reserve(std::size(kKeyTypeSamples));
   for (const auto& [type, sample] : kKeyTypeSamples) types.push_back(type);
   return types;
 }

@@ -169,6 +169,7 @@ std::vector<std::string> changed_names(const StoredState& before, const StoredSt
   std::vector<std::pair<std::string, std::string>> rows;
   std::ranges::set_symmetric_difference(before, after, std::back_inserter(rows));
   std::vector<std::string> names;
+  names.reserve(rows.size());
   for (const auto& [name, value] : rows) names.push_back(name);
   return names;
 }
@@ -274,6 +275,7 @@ class RefusalRun {
   void run_all(int node,
                const std::function<Commands(const RefusalCase&, const Names&)>& commands) {
     std::vector<Client> clients;
+    clients.reserve(cases_.size());
     for (std::size_t i = 0; i < cases_.size(); ++i)
       clients.push_back({commands(cases_[i], Names(i))});
     for (const Responses& responses : run_clients(cluster_, node, std::move(clients))) {

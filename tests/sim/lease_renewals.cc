@@ -81,7 +81,7 @@ void LeaseRenewals::send(Lease& lease, int node, const char* what, RequestBody b
   });
 }
 
-void LeaseRenewals::read(Lease& lease, int node, std::function<void(const Elements&)> done) {
+void LeaseRenewals::read(Lease& lease, int node, const std::function<void(const Elements&)>& done) {
   const auto check_reply = [=, this, &lease, start = cluster_.world.now()](const Reply& reply) {
     if (!is_acknowledged(reply)) return done({});
     const Elements found = keys_in(std::get<TxnResult>(reply.body));

@@ -49,7 +49,7 @@ class LeaseRenewals {
   void pause(Lease& lease);
   void act(Lease& lease);
   void send(Lease& lease, int node, const char* what, RequestBody body, OpenRequests::Done done);
-  void read(Lease& lease, int node, std::function<void(const Elements&)> done);
+  void read(Lease& lease, int node, const std::function<void(const Elements&)>& done);
   void renew(Lease& lease, int node, const Elements& before);
   std::string check(const Lease& lease, int node, Micros start, const Elements& found,
                     bool has_converged) const;
