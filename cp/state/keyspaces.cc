@@ -507,7 +507,7 @@ std::optional<Refusal> Keyspaces::apply_step(const KeyspaceStep& step, const Act
     of_member(rule.copies, step.copy.member);
     rule.copies.push_back(step.copy);
   } else if (step.kind == Kind::kLeave) {
-    if (!rule.leaving) return too_late();
+    if (!rule.leaving || (step.batch != 0 && step.batch != orphans_version())) return too_late();
     if (set_clock(rule, step.wall)) {
       rule.copies.clear();
     } else {
@@ -559,6 +559,12 @@ std::optional<Refusal> Keyspaces::apply_step(const KeyspaceStep& step, const Act
     }
   }
   return std::nullopt;
+}
+
+std::uint64_t Keyspaces::orphans_version() const {
+  std::uint64_t version = 1;
+  for (const KeyspaceRule& rule : rules_.all()) version += (told(rule) << 32) + parked(rule);
+  return version;
 }
 
 void Keyspaces::begin_anew(const std::vector<MemberId>& founders,

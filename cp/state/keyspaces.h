@@ -107,6 +107,9 @@ class Keyspaces {
   bool changed_since_switch(const KeyspaceRule& rule, const std::string& key) const {
     return orphans_.changed_since_switch(rule, key);
   }
+  // Changes with each report and each merge of orphans. From cluster version 4, a kLeave step
+  // carries it as its batch, and applies only if it is still the same.
+  std::uint64_t orphans_version() const;
   const OrphanExpiry& orphan_expiry() const { return orphans_.expiry(); }
 
  private:

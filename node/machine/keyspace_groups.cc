@@ -180,7 +180,7 @@ void KeyspaceGroups::follow() {
     if (std::exchange(group.opens, true)) continue;
     if (epoch == rule.epoch && (rule.within || find(epoch) != nullptr)) {
       group.within = rule.within;
-      group.change.emplace(log_, config_.self);
+      group.change.emplace(log_, config_);
     } else {
       open(in_ap_mode(rule));
     }
@@ -301,7 +301,7 @@ void KeyspaceGroups::opened(const KeyspaceRule& rule, std::unique_ptr<Store> sto
   if (at == groups_.end()) return opened_over(rule, std::move(store));
   Group& group = at->second;
   group.store = std::move(store);
-  group.change.emplace(log_, config_.self);
+  group.change.emplace(log_, config_);
   // One that is whole was made when the keyspace had left, whether the log knows so again or not.
   const bool has_begun = rule.handed_over || ap::Beginning::found_in(group.store->base()) ||
                          ap::Beginning::was_used(group.store->base(), group.store->recovered);

@@ -13,6 +13,7 @@
 #include "datatypes/expiry.h"
 #include "engine/catalog.h"
 #include "node/machine/misrouted_writes.h"
+#include "node/machine/mutants.h"
 #include "node/machine/obstacles.h"
 #include "node/machine/orphan_report.h"
 
@@ -83,8 +84,7 @@ void ModeSwitch::lead(const KeyspaceRule& rule, Now now) {
   KeyspaceStep step{.prefix = rule.prefix, .about = rule.asked(), .members = participants(rule)};
   switch (phase_of(rule)) {
     case SwitchPhase::kCopyToAp:
-      step.kind = KeyspaceStep::Kind::kLeave;
-      if (!awaits_copies(rule, step.members, now)) steps_.submit(log_, std::move(step));
+      if (!awaits_copies(rule, step.members, now)) leave(std::move(step));
       return;
     case SwitchPhase::kApStarting:
     case SwitchPhase::kAp:
@@ -108,6 +108,20 @@ std::vector<MemberId> ModeSwitch::participants(const KeyspaceRule& rule) const {
   };
   if (rule.returning || !std::ranges::all_of(members, is_exempt)) std::erase_if(members, is_exempt);
   return members;
+}
+
+// A merged orphan gets its TTL in a later entry, which must precede the cutover.
+void ModeSwitch::leave(KeyspaceStep step) {
+  const cp::Keyspaces& keyspaces = log_.keyspaces();
+  const auto owes_ttls = [&](const KeyspaceRule& any) {
+    return !keyspaces.orphan_expiry().pending(any, 1).empty();
+  };
+  if (config_.cluster_version() >= ClusterVersion::k4 && !mutants::cutover_before_orphan_ttl) {
+    if (std::ranges::any_of(keyspaces.rules().all(), owes_ttls)) return;
+    step.batch = keyspaces.orphans_version();
+  }
+  step.kind = KeyspaceStep::Kind::kLeave;
+  steps_.submit(log_, std::move(step));
 }
 
 void ModeSwitch::fence(const KeyspaceRule& rule, KeyspaceStep step, Micros elapsed) {

@@ -34,7 +34,8 @@ namespace capstan::node {
 class ModeSwitch {
  public:
   // The engine outlives it.
-  ModeSwitch(cp::Engine& log, MemberId self) : log_(log), self_(self) {}
+  ModeSwitch(cp::Engine& log, const EngineConfig& config)
+      : log_(log), config_(config), self_(config.self) {}
 
   // Once a turn, with the rule as it is now. `engine`: of its group, or the one that it is a part
   // of, once there is one. `copy`: what this node can say of its copy, where it is asked. True:
@@ -50,6 +51,7 @@ class ModeSwitch {
   void lead(const KeyspaceRule& rule, Now now);
   std::vector<MemberId> participants(const KeyspaceRule& rule) const;
   // The leader's work in each phase. `elapsed` counts from the start of the phase.
+  void leave(KeyspaceStep step);
   void fence(const KeyspaceRule& rule, KeyspaceStep step, Micros elapsed);
   void cut_over(const KeyspaceRule& rule, KeyspaceStep step, Micros elapsed);
   void release_rows(const KeyspaceRule& rule, KeyspaceStep step);
@@ -62,6 +64,7 @@ class ModeSwitch {
   void give_up(const KeyspaceRule& rule, const std::string& why);
 
   cp::Engine& log_;
+  const EngineConfig& config_;
   const MemberId self_;
   ap::Engine* engine_ = nullptr;
   std::optional<CopyReport> copy_;

@@ -60,6 +60,8 @@ CAPSTAN_NODE_MUTANT(stop_keeps_orphans);      // a graceful stop does not wait f
 CAPSTAN_NODE_MUTANT(stop_before_handover);    // it stops following the rules before the handover
 CAPSTAN_NODE_MUTANT(stop_during_switch);      // it does not wait for a switch that excludes it
 
+CAPSTAN_NODE_MUTANT(cutover_before_orphan_ttl);  // a merged orphan enters AP mode without its TTL
+
 // The lifecycle driver
 CAPSTAN_NODE_MUTANT(damaged_record_trusted);  // the stores count as filled with a damaged record
 CAPSTAN_NODE_MUTANT(rollback_noticed_late);   // a log rollback is noticed only at the next tick

@@ -230,6 +230,7 @@ TEST_CASE("cluster mutants: an orphan is not also a misrouted write") {
 
 TEST_CASE("cluster mutants: a switch preserves orphaned TTLs and request IDs") {
   check_scenario_catches(node::mutants::orphan_ttl_unlisted, orphaned_persist_meets_inner_keyspace);
+  check_scenario_catches(node::mutants::cutover_before_orphan_ttl, orphan_is_merged_at_cutover);
   check_scenario_catches(node::mutants::request_ids_move_late,
                          [] { return retries_cross_switch(Mode::kCp, "k/"); });
 }

@@ -456,6 +456,40 @@ inline std::string orphaned_persist_meets_inner_keyspace() {
   return left.orphans.size() == 1 ? "" : "the PERSIST is not listed";
 }
 
+// The operator merges an orphan with a TTL while an inner AP keyspace takes over its key.
+inline std::string orphan_is_merged_at_cutover() {
+  using enum KeyspaceRequest::Action;
+  for (Micros delay = 0; delay < 12 * kMillisecond; delay += 400) {
+    QuietCluster world(Mode::kCp);
+    REQUIRE(world.insist(0, QuietCluster::change(kCreate, "k/", Mode::kAp)));
+    REQUIRE(world.reaches_mode(0, "k/", Mode::kAp));
+    REQUIRE(world.insist(0, PutRequest{.key = "k/inner/old", .value = "v"}));
+    world.cluster.wait(2 * kSecond);
+    const int leader = world.leader(), writer = (leader + 1) % 3;
+    REQUIRE(leader >= 0);
+    world.cluster.net->drop = [](int, int, const node::PeerMessage& message) {
+      return QuietCluster::carries_ap_writes(message);
+    };
+    REQUIRE(world.insist(writer, redis_command({"set", "k/inner/a", "v", "px", "4000"})));
+    KeyspaceRequest to_cp = QuietCluster::change(kSwitch, "k/", Mode::kCp);
+    to_cp.rule.without = {world.cluster.node(writer).id()};
+    REQUIRE(world.insist(leader, to_cp));
+    world.cluster.wait(3 * kSecond);
+    world.cluster.net->drop = nullptr;
+    REQUIRE(world.insist(leader, QuietCluster::change(kCreate, "k/inner/", Mode::kAp)));
+    const auto has_reports = [&] {
+      return world.log(leader)->keyspaces().rules().of("k/inner/").copies.size() >= 2;
+    };
+    world.cluster.within(kSecond, has_reports, 100);
+    world.cluster.wait(delay);
+    REQUIRE(world.insist(leader, QuietCluster::change(kMergeOrphans, "k/", Mode::kCp)));
+    REQUIRE(world.reaches_mode(leader, "k/inner/", Mode::kAp));
+    world.cluster.wait(2 * kSecond);
+    if (world.has_key(leader, "k/inner/a")) return "the key has lost its TTL";
+  }
+  return "";
+}
+
 // A client repeats an increment with its request ID throughout a switch to CP mode. Each retry
 // waits behind a quorum read of its connection, which gets no votes.
 inline std::string retries_cross_switch(Mode mode, const std::string& prefix) {

@@ -102,6 +102,10 @@ TEST_CASE("keyspaces: an orphaned TTL that cannot be merged stays listed") {
   CHECK(orphaned_persist_meets_inner_keyspace() == "");
 }
 
+TEST_CASE("keyspaces: a merged orphan keeps its TTL through a concurrent switch to AP mode") {
+  CHECK(orphan_is_merged_at_cutover() == "");
+}
+
 TEST_CASE("keyspaces: a request ID is known at every step of a switch") {
   CHECK(retries_cross_switch(Mode::kCp, "k/") == "");
   CHECK(retries_cross_switch(Mode::kCp, "k/part/") == "");
