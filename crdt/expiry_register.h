@@ -24,36 +24,11 @@
 #include <vector>
 
 #include "crdt/cell.h"
+#include "crdt/expiry_context.h"
 #include "crdt/siblings.h"
 #include "crdt/version_vector.h"
 
 namespace capstan {
-
-// A causal context with one entry per node. An entry covers all earlier incarnations of its node.
-class ExpiryContext {
- public:
-  ExpiryContext() = default;
-  explicit ExpiryContext(const VersionVector& vector) {
-    const auto& all = vector.entries();
-    for (std::size_t i = 0; i < all.size(); ++i) {
-      if (i + 1 < all.size() && all[i + 1].first.node == all[i].first.node) continue;
-      latest_.raise(all[i].first, all[i].second);
-    }
-  }
-
-  bool covers(const Dot& dot) const {
-    return std::ranges::any_of(latest_.entries(), [&](const VersionVector::Entry& entry) {
-      return entry.first.node == dot.actor.node && dot <= Dot{entry.first, entry.second};
-    });
-  }
-  // Commutative, associative and idempotent.
-  void join(const ExpiryContext& other) { *this = ExpiryContext(joined(latest_, other.latest_)); }
-  const VersionVector& vector() const { return latest_; }
-  friend bool operator==(const ExpiryContext&, const ExpiryContext&) = default;
-
- private:
-  VersionVector latest_;
-};
 
 struct Moment {
   enum class State : std::uint8_t {
@@ -148,7 +123,7 @@ inline CellPart sealed_part(const std::vector<Moment>& times, const ReplicatedCe
     const auto is_saved = [&](const auto& saw) {
       return seal.state == Moment::State::kSealed &&
              std::ranges::any_of(times, [&](const Moment& later) {
-               return later.open() && later.ms >= seal.ms && (!later.seen || saw(later));
+               return later.open() && later.ms > seal.ms && (!later.seen || saw(later));
              });
     };
     if (cell.has_register() && !cell.deletes) {

@@ -191,7 +191,7 @@ bool Engine::State::may_reclaim() const {
 
 void Engine::State::end_keys() {
   if (!sweep() || served_ticks % (kSecond / kTick) != 0) return;
-  summary.expiring_keys = replica.moments().any() ? data::expiring_keys(table) : 0;
+  summary.expiring_keys = replica.expiring_keys();
   reclaimer.resume();
   if (present.front().id == config.self) requests.forget_lasting();
 }

@@ -559,7 +559,7 @@ std::uint64_t Engine::keys() const {
 void Engine::describe(StatusResult& status) const {
   const State& s = *state_;
   status.keys = keys();  // this updates the summary
-  if (!busy()) state_->summary.expiring_keys = data::expiring_keys(s.table);
+  if (!busy()) state_->summary.expiring_keys = s.replica.expiring_keys();
   const DataSummary& data = s.summary;
   status.role = "replica";
   status.leader = s.config.self;

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <cstddef>
 #include <cstdint>
+#include <iterator>
 #include <optional>
 #include <string>
 #include <utility>
@@ -47,7 +48,14 @@ void Reclaimer::forget(const std::string& key) {
 }
 
 void Reclaimer::take_notices() {
-  for (const auto& [key, notice] : replica_.take_seal_notices()) {
+  SealNotices notices = replica_.take_seal_notices();
+  for (auto& [key, seal] : notices.unstored) {
+    Sweep& sweep = schedule(key, 0);
+    sweep.kept.push_back(std::move(seal));
+    std::ranges::move(applicable_moments(table_, key), std::back_inserter(sweep.kept));
+    sweep.resume_at.clear();
+  }
+  for (const auto& [key, notice] : notices.keys) {
     const auto known = sweeps_.find(key);
     if (notice == SealNotice::kUrgent) {
       Sweep& sweep = schedule(key, 0);
@@ -247,13 +255,34 @@ bool Reclaimer::finish(const std::string& key, bool replaces, RequestBudget& bud
 
 // ---- Sweeping -----------------------------------------------------------------------------------
 
+// The writer of a renewal restores rows without reading a clock. Once the renewal has expired too,
+// those rows need marks with its deadline, or they would return without one.
+bool Reclaimer::Step::must_mark_again(const Cell& cell) const {
+  bool is_needed = false;
+  for (const Moment& time : times) {
+    if (!may_overrule(time, cell, time.ms)) continue;
+    if (!ends(time)) return false;
+    is_needed = true;
+  }
+  return is_needed;
+}
+
+// The mark of the key's own row can have a later deadline than those of its elements.
+bool Reclaimer::ends_missed_renewal(const std::string& key, const Step& step) const {
+  if (!marks_.is_marked(key) || mutants::hidden_rows_skipped) return false;
+  const Cell own = replica_.load(key).value_or(Cell());
+  return std::ranges::any_of(step.times, [&](const Moment& time) {
+    return step.ends(time) && may_overrule(time, own, kNever);
+  });
+}
+
 // Every renewal is here if all members have the key's times, and have reported since the deadline.
 std::optional<ExpiryMark> Reclaimer::tentative_mark(const std::string& key,
                                                     const Step& step) const {
   if (step.replaces || std::ranges::any_of(step.times, is_deletion)) return std::nullopt;
   std::int64_t deadline = 0;
   for (const Moment& time : step.times) {
-    if (step.all || !time.open()) deadline = std::max(deadline, time.ms);
+    if (step.ends(time)) deadline = std::max(deadline, time.ms);
   }
   const Cell times = replica_.load(expiry_name(key)).value_or(Cell());
   const bool is_awaited = replica_.marks().awaited().contains(key);
@@ -262,7 +291,8 @@ std::optional<ExpiryMark> Reclaimer::tentative_mark(const std::string& key,
     const auto old = overruled_mark(times, replica_.load(key).value_or(Cell()));
     if (old) return ExpiryMark{.ms = old->ms, .seen = old->seen};
   }
-  bool is_final = !is_awaited && replica_.complete_until() / kMillisecond >= deadline;
+  bool is_final = !is_awaited && replica_.complete_until() / kMillisecond >= deadline &&
+                  !ends_missed_renewal(key, step);
   times.each_dot([&](const Dot& dot) { is_final = is_final && replica_.everywhere(dot); });
   return is_final ? std::nullopt : replica_.new_mark(key, deadline);
 }
@@ -310,15 +340,15 @@ bool Reclaimer::remove_rows(const std::string& key, Sweep& sweep, const Step& st
   if (!step.all) times.insert(times.end(), sweep.kept.begin(), sweep.kept.end());
   const bool expiry = std::ranges::none_of(times, is_deletion);
   std::optional<ExpiryMark> mark = tentative_mark(key, all_times);
-  // If the renewal of an awaited key has expired too, its writer must not restore the hidden rows.
-  const bool marks_again = mark && step.all && replica_.marks().awaited().contains(key);
+  const bool marks_again = mark && ends_missed_renewal(key, all_times);
   bool has_marked = false;
   // Each step ends with a mark on the key's own row. `part`: that row's turn has come.
   const auto remove = [&](const std::string& name, bool is_key, bool part) {
     const Cell cell = replica_.load(name).value_or(Cell());
     CellPart removed;
     if (part) removed = step.all ? visible_part(cell) : sealed_part(times, cell, is_key);
-    const bool needs_mark = (is_key && has_marked) || (marks_again && cell.marked);
+    const bool needs_mark =
+        (is_key && has_marked) || (marks_again && all_times.must_mark_again(cell));
     if ((removed.empty() && !needs_mark) || !budget.write(name.size())) return;
     if (mark) {
       has_marked = true;

@@ -91,6 +91,10 @@ class Reclaimer {
     bool all = false;                // the key has expired without a seal
     bool replaces = false;           // the removal is final
     RequestBudget* whole = nullptr;  // if set, the step completes the pass within this budget
+
+    bool ends(const Moment& time) const { return all || !time.open(); }
+    // Whether only the times that end here could restore the hidden writes of `cell`.
+    bool must_mark_again(const Cell& cell) const;
   };
 
   Sweep& schedule(const std::string& key, Micros delay);
@@ -101,6 +105,7 @@ class Reclaimer {
   bool is_small(const std::string& key) const;
   bool has_only_ttl(const std::string& key) const;
   std::optional<Step> step_before_write(const std::string& key);
+  bool ends_missed_renewal(const std::string& key, const Step& step) const;
   std::optional<ExpiryMark> tentative_mark(const std::string& key, const Step& step) const;
   void run(const std::string& key);
   // These return true when the pass is complete.

@@ -30,7 +30,7 @@ void ReplicaData::give(const std::string& key, std::int64_t ms, std::int64_t lea
                      (done_.at_quorum || std::ranges::any_of(replaced, &Moment::at_quorum));
   if (lease == 0 && !is_element(key) && replica_.cluster_version() >= ClusterVersion::k2) {
     if (!moment.content || cell->counter.live()) {
-      moment.seen.emplace(replica_.shown());
+      moment.seen = replica_.shown_context();
       if (cell) moment.totals = cell->counter;
     }
     for (const Moment& old : replaced) {
@@ -43,7 +43,7 @@ void ReplicaData::give(const std::string& key, std::int64_t ms, std::int64_t lea
   }
   if (lease != 0 && is_element(key)) {
     moment.content = {};
-    moment.seen.emplace(replica_.shown());
+    moment.seen = replica_.shown_context();
   }
   const Dot dot = replica_.assign(row, encode_moment(moment));
   if (!done_.wrote) wrote(dot);  // otherwise the client gets the ID of its own write
@@ -53,7 +53,7 @@ void ReplicaData::give(const std::string& key, std::int64_t ms, std::int64_t lea
 void ReplicaData::remove_later(const std::string& key) {
   if (has(key)) erase(key);
   Moment deletion{.ms = now(), .content = {}, .state = Moment::State::kDeleted};
-  deletion.seen.emplace(replica_.shown());
+  deletion.seen = replica_.shown_context();
   wrote(replica_.assign(expiry_name(key), encode_moment(deletion)));
   done_.deleted.push_back(key);
 }

@@ -168,7 +168,9 @@ void Requests::forget_lasting() {
                   lasting_from_ = name;
                   return false;
                 }
-                const std::string row = expiry_name(read_order(name, expiry_set()).element);
+                const std::string key(read_order(name, expiry_set()).element);
+                if (is_persisted(table_, key) && !mutants::persist_collected) return true;
+                const std::string row = expiry_name(key);
                 const std::optional<Cell> cell = replica_.load(row);
                 bool everywhere = true;
                 cell->each_dot(

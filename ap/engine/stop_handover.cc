@@ -1,5 +1,6 @@
 #include "ap/engine/stop_handover.h"
 
+#include <algorithm>
 #include <utility>
 
 #include "ap/engine/mutants.h"
@@ -28,7 +29,10 @@ bool StopHandover::is_over(std::uint64_t tick) {
   // The failure detector can still report a peer unreachable just after a partition has healed.
   const bool owes_writes = !replica_.handed_over() || unreplicated() > 0;
   if (owes_writes && tick - began_ < kAllPeersTicks) return false;
-  return !reached_peer_ || unreplicated() == 0 || tick - progressed_ >= kNoProgressTicks;
+  const bool reaches_peer = std::ranges::any_of(replica_.peers().all(),
+                                                [](const auto& at) { return at.second.reachable; });
+  const bool is_safe = unreplicated() == 0 && !(reaches_peer && replica_.may_owe_contents(*held_));
+  return !reached_peer_ || is_safe || tick - progressed_ >= kNoProgressTicks;
 }
 
 std::uint64_t StopHandover::unreplicated() const {

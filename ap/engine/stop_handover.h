@@ -4,7 +4,8 @@
 // write that it had when the stop began, including the writes of other members, and every repair
 // that it has written since. It waits as long as a peer makes progress, and also through a short
 // outage of its links. Only a replica that has reached no peer since the stop began gives up early.
-// All reachable peers get a moment to fetch its own writes.
+// All reachable peers get a moment to fetch its own writes. A replica with TTLs also fetches the
+// writes of one peer, which may have freed the contents of a renewed key.
 #pragma once
 
 #include <cstdint>

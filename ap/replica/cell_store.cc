@@ -8,7 +8,9 @@
 #include "ap/replica/user_rows.h"
 #include "ap/wire/mutants.h"
 #include "core/util/check.h"
+#include "core/util/coding.h"
 #include "core/util/sliced_task.h"
+#include "datatypes/data_expiry.h"
 #include "datatypes/element.h"
 
 namespace capstan::ap {
@@ -19,6 +21,15 @@ constexpr std::size_t kCollectMax = 16384;  // index entries per call, to keep i
 constexpr std::size_t kKeptBufferBytesMax = std::size_t{64} << 10;
 
 bool is_live_cell(const Cell* cell) { return cell != nullptr && cell->live(); }
+
+bool is_lasting(const Cell* expiry_row) {
+  if (!is_live_cell(expiry_row)) return false;
+  const auto has_no_deadline = [](const Sibling& one) {
+    return one.value && static_cast<std::int64_t>(Reader(*one.value).u64()) >= kNever;
+  };
+  return std::ranges::any_of(expiry_row->siblings.all(), has_no_deadline) &&
+         latest_moment(*expiry_row)->ms >= kNever;
+}
 
 }  // namespace
 
@@ -33,6 +44,10 @@ void CellStore::restore(const SavedState& state) {
   books_.load();
   snapshots_.load();
   expiries_.load();
+  if (expiries_.any()) {
+    each_ending(table_, kNever, 2 * kNever,
+                [&](ByteView, std::int64_t) { return ++lasting_rows_; });
+  }
   // The index is rebuilt from the cells. The scan is needed only if some dot may be unstable.
   if (state.tombstones == 0 && state.ahead.empty() && state.trimmed.covers(state.vector)) return;
   table_.scan(Space::kCell, {}, {}, [&](ByteView key, ByteView bytes) {
@@ -55,6 +70,15 @@ void CellStore::save(SavedState& state) const {
   const bool has_uncovered = index_.count_missing(state.vector, 0) > 0;
   state.tombstones = std::max<std::uint64_t>(tombstones_, has_uncovered || marks_.any() ? 1 : 0);
   std::ranges::transform(bucket_digests_, state.digests.begin(), &Digest::sum);
+}
+
+// data::expiring_keys() looks at a bounded number of the rows without a deadline.
+std::uint64_t CellStore::expiring_keys() const {
+  if (!expiries_.any()) return 0;
+  const std::uint64_t rows = expiring(table_);
+  const std::uint64_t others =
+      lasting_rows_ + tally_of(table_, collection_name({}, DataType::kLease));
+  return std::min(data::expiring_keys(table_), rows - std::min(rows, others));
 }
 
 void CellStore::raise_revision(Revision revision) { revision_ = std::max(revision_, revision); }
@@ -129,6 +153,7 @@ void CellStore::derive(Bucket bucket, const std::string& key, const Cell* was, c
   }
   if (is_element(key)) {
     if ((was_live || live) && is_about_users(key)) ++user_changes_;
+    if (is_expiry(key)) lasting_rows_ = lasting_rows_ + is_lasting(is) - is_lasting(was);
     update_element(key, was, is);
   } else {
     if (announced) journal_.changes().add(revision_, key, was, is);

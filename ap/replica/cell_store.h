@@ -91,6 +91,8 @@ class CellStore {
   const Books& books() const { return books_; }
   Moments& expiries() { return expiries_; }
   const Moments& expiries() const { return expiries_; }
+  // The keys that have a deadline.
+  std::uint64_t expiring_keys() const;
   MarkIndex& marks() { return marks_; }
   const MarkIndex& marks() const { return marks_; }
   KeyEvents& key_events() { return key_events_; }
@@ -119,6 +121,7 @@ class CellStore {
   MarkIndex marks_;
   CellSnapshots snapshots_;
   bool expiries_before_trial_ = false;
+  std::uint64_t lasting_rows_ = 0;  // expiry rows without a deadline
   KeyEvents key_events_;
   std::optional<std::set<std::string>> changed_;
   std::vector<std::weak_ptr<KeyListing>> listings_;

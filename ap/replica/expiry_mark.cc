@@ -1,7 +1,7 @@
 // The layout of a mark (notation: core/util/coding.h). ap/wire/packed.cc defines the shared parts.
 //
 //   mark = u8 flags (1, 2, 4, 8, 16 unanswered, 32 unsent), v deadline in wall milliseconds,
-//          vector of the writes seen, with the latest actor of each node,
+//          vector of the writes seen (crdt/expiry_context.h),
 //          [flag 1: dot of the hidden register], [flag 2: counter of the hidden increments],
 //          [flag 4: dot of the restored register], [flag 8: rest value of that register]
 #include "ap/replica/expiry_mark.h"
@@ -39,7 +39,7 @@ std::string encode_mark(const ExpiryMark& mark) {
                   (mark.restores ? kMarkRestores : 0) | (mark.value ? kMarkValue : 0) |
                   (mark.unanswered ? kMarkUnanswered : 0) | (mark.unsent ? kMarkUnsent : 0)));
   put_varint(out, static_cast<std::uint64_t>(mark.ms));
-  put_vector(out, mark.seen.vector());
+  put_vector(out, mark.seen.entries());
   if (mark.hides) put_dot(out, mark.hides);
   if (!mark.counts.empty()) put_counter(out, mark.counts);
   if (mark.restores) put_dot(out, mark.restores);
@@ -124,7 +124,7 @@ void apply_marks(Cell& cell, const Cell* before) {
 
 ExpiryMark combined_mark(const Cell& cell) {
   ExpiryMark all;
-  std::optional<VersionVector> seen;
+  std::optional<ExpiryContext> seen;
   for (const auto& [dot, mark] : marks_of(cell.siblings)) {
     if (mark.hides == cell.tag.dot) all.hides = mark.hides;
     if (mark.restores == cell.tag.dot) all.restores = mark.restores;
@@ -133,10 +133,10 @@ ExpiryMark combined_mark(const Cell& cell) {
     all.unsent |= mark.unsent;
     if (!mark.expires()) continue;
     all.ms = seen ? std::min(all.ms, mark.ms) : mark.ms;
-    if (!seen) seen = mark.seen.vector();
-    seen->meet(mark.seen.vector());
+    if (!seen) seen = mark.seen;
+    seen->meet(mark.seen);
   }
-  if (seen) all.seen = ExpiryContext(*seen);
+  if (seen) all.seen = *std::move(seen);
   all.counts.drop([&](const CounterSlot& hidden) {
     const CounterSlot* slot = cell.counter.find(hidden.actor);
     return slot == nullptr || slot->begun != hidden.begun || slot->seen >= hidden.last;
@@ -218,6 +218,13 @@ bool overrule(ExpiryMark& mark, const std::vector<Renewal>& renewals, const Cell
   }
   mark.unsent |= changed;
   return changed;
+}
+
+// A seal does not tell what its time had seen.
+bool may_overrule(const Moment& time, const Cell& cell, std::int64_t before_ms) {
+  return cell.marked && std::ranges::any_of(marks_of(cell.siblings), [&](const auto& at) {
+           return at.second.expires() && at.second.ms < before_ms && !follows_mark(time, at.first);
+         });
 }
 
 std::optional<std::string> written_mark(const Cell& cell, ExpiryMark mark) {

@@ -1,7 +1,7 @@
 // Tentative expiry: a removal that a concurrent renewal can overrule.
 //
-//     a renews the key ───────────────────────────────────────┬─► a keeps the row and sends it
-//     again b passes the old deadline, marks the row, frees its value ┘
+//     a renews the key ─────────────────────────────────────────┬─► a sends the row again
+//     b passes the old deadline, marks the row, frees its value ┘
 //
 // A replica cannot know whether an unreachable member has renewed a key. It therefore writes a mark
 // instead of a tombstone. The mark hides some writes of one row, and frees the value of its
@@ -74,6 +74,11 @@ std::optional<std::string> written_mark(const Cell& cell, ExpiryMark mark);
 // The cell as it will be if no renewal overrules its marks, except for the tag of the tombstone.
 Cell without_marks(Cell cell);
 
+// Whether `time` was set after the mark `dot`, and so begins a new window.
+inline bool follows_mark(const Moment& time, const Dot& dot) {
+  return time.open() && !time.continues && time.seen && time.seen->covers(dot);
+}
+
 // An open expiry time, and the write that has set it.
 struct Renewal {
   Dot dot;
@@ -94,6 +99,8 @@ enum class RowRole : std::uint8_t {
 // seen. Returns whether the mark has changed.
 bool overrule(ExpiryMark& mark, const std::vector<Renewal>& renewals, const Cell& local,
               RowRole role);
+// Whether a replica that holds `time` may restore what a mark with an earlier deadline hides.
+bool may_overrule(const Moment& time, const Cell& cell, std::int64_t before_ms);
 // The unanswered mark of a key's own cell that a time in its expiry row overrules.
 std::optional<ExpiryMark> overruled_mark(const Cell& expiry_row, const Cell& key);
 

@@ -7,6 +7,7 @@
 #include <utility>
 #include <vector>
 
+#include "ap/wire/mutants.h"
 #include "datatypes/element.h"
 #include "datatypes/expiry.h"
 
@@ -83,8 +84,8 @@ void ExpirySealer::before_merge(const std::vector<SyncSlice>& parts) {
 
 void ExpirySealer::prepare(const std::string& key, const Arrival& arrival,
                            const VersionVector& sender, bool is_sync) {
-  // A seal would replace the renewal, and its writer would keep the contents without a deadline.
-  if (!is_sealable(key) || cells_.marks().awaited().contains(key)) return;
+  if (!is_sealable(key)) return;
+  if (mutants::awaited_key_unsealed && cells_.marks().awaited().contains(key)) return;
   const std::optional<Moment> incoming = latest_expiry(arrival.times);
   const bool can_seal = options_.cluster_version() >= ClusterVersion::k2;
   const std::vector<Moment> times = applicable_moments(cells_.table(), key);
@@ -95,7 +96,7 @@ void ExpirySealer::prepare(const std::string& key, const Arrival& arrival,
     notice(key, arrival.added_ms || arrival.changes_expiry ? SealNotice::kChanged
                                                            : SealNotice::kReclaimedElsewhere);
   } else if (local && can_seal && needs_own_seal(key, *local, arrival, sender, is_sync)) {
-    seal(key, ExpiryContext(causal_.vector()), true);
+    seal(key, stability_.context_of(causal_.vector()), true);
     hidden = sealed = true;
   }
   if (!arrival.changes_expiry) return;
@@ -104,11 +105,11 @@ void ExpirySealer::prepare(const std::string& key, const Arrival& arrival,
   if (incoming->open() && (!can_seal || incoming->ms > now_ms() || incoming->lease != 0)) return;
 
   const ExpiryContext seen =
-      incoming->open() ? ExpiryContext(sender) : incoming->seen.value_or(ExpiryContext());
+      incoming->open() ? stability_.context_of(sender) : incoming->seen.value_or(ExpiryContext());
   const bool has_unseen = has_writes_outside(cells_.table(), key, seen);
   // A sync can bring the contents later than their expiry time.
   if (incoming->open() && (has_unseen || (is_sync && !incoming->content))) {
-    learned_late_.emplace_back(key, seen);
+    learned_late_.emplace_back(key, *incoming).second.seen = seen;
   }
   if (has_unseen && !hidden) notice(key, SealNotice::kUrgent);
 }
@@ -121,8 +122,10 @@ bool ExpirySealer::needs_own_seal(const std::string& key, const Moment& latest,
   const bool sender_knows = std::ranges::all_of(
       row.siblings.all(), [&](const Sibling& one) { return sender.covers(one.dot); });
   const bool passed = latest.ms <= now_ms();
-  // A sync can bring a write before the seal that its sender holds.
-  if (passed && arrival.added_ms && *arrival.added_ms >= latest.ms && (is_sync || !sender_knows)) {
+  // During a sync, a write can arrive before the expiry that its sender holds.
+  const bool overtakes = is_sync || (causal_.any_ahead() && !mutants::overtaking_write_expires);
+  if (passed && arrival.added_ms && *arrival.added_ms >= latest.ms &&
+      (overtakes || !sender_knows)) {
     return true;
   }
   if (!arrival.changes_expiry) return false;
@@ -130,17 +133,35 @@ bool ExpirySealer::needs_own_seal(const std::string& key, const Moment& latest,
   const std::optional<Moment> incoming = latest_expiry(arrival.times);
   const bool sealed = incoming && incoming->state == Moment::State::kSealed && incoming->seen;
   if (!passed && !(sender_knows && (sealed || arrival.ends_expiry))) return false;
-  return has_writes_outside(cells_.table(), key, sealed ? *incoming->seen : ExpiryContext(sender));
+  return has_writes_outside(cells_.table(), key,
+                            sealed ? *incoming->seen : stability_.context_of(sender));
 }
 
 void ExpirySealer::after_merge() {
-  for (const auto& [key, seen] : std::exchange(learned_late_, {})) seal(key, seen, false);
+  for (auto& [key, time] : std::exchange(learned_late_, {})) seal_late(key, std::move(time));
   for (const std::string& key : std::exchange(merging_seals_, {})) {
     const std::vector<Moment> times = applicable_moments(cells_.table(), key);
     const std::optional<Moment> latest = latest_expiry(times);
     if (!latest || !has_seal(times)) continue;
     notice(key, latest->open() ? SealNotice::kUrgent : SealNotice::kChanged);
   }
+}
+
+// `time` has the context of its sender.
+void ExpirySealer::seal_late(const std::string& key, Moment time) {
+  const std::optional<Moment> latest = latest_expiry(applicable_moments(cells_.table(), key));
+  if (!latest || !latest->open() || latest->ms <= now_ms()) return seal(key, *time.seen, false);
+  outlast(key, std::move(time));
+}
+
+void ExpirySealer::outlast(const std::string& key, Moment time) {
+  if (options_.cluster_version() < ClusterVersion::k4 || !is_sealable(key) || time.content ||
+      !time.seen || time.ms > now_ms() || mutants::late_time_outlasted) {
+    return;
+  }
+  time.state = Moment::State::kSealed;
+  notices_.unstored.emplace_back(key, std::move(time));
+  notice(key, SealNotice::kUrgent);
 }
 
 // A write replaces all siblings, so the seal combines them. `held`: the local replica had the time
@@ -168,7 +189,7 @@ void ExpirySealer::seal(const std::string& key, const ExpiryContext& seen, bool 
 }
 
 void ExpirySealer::notice(const std::string& key, SealNotice what) {
-  SealNotice& known = notices_.try_emplace(key, what).first->second;
+  SealNotice& known = notices_.keys.try_emplace(key, what).first->second;
   known = std::max(known, what);
 }
 

@@ -5,7 +5,6 @@
 //
 //   a write arrives whose writer may not have known the time   sealed first, with the local context
 //   the time itself arrives after its deadline                 sealed then, with the sender's
-//   context
 //
 // A connected cluster seldom sees either. Seals need cluster version 2. They are ordinary local
 // writes, so WAL replay does not use this class.
@@ -20,6 +19,7 @@
 
 #include "ap/replica/local_writer.h"
 #include "ap/replica/moment.h"
+#include "ap/replica/stability.h"
 
 namespace capstan::ap {
 
@@ -30,19 +30,27 @@ enum class SealNotice : std::uint8_t {
   kUrgent,              // clients of this replica see wrong contents until the seal is applied
 };
 
+struct SealNotices {
+  std::map<std::string, SealNotice> keys;
+  // Seals that are not stored, because a write would replace a later time beside them.
+  std::vector<std::pair<std::string, Moment>> unstored;
+};
+
 class ExpirySealer {
  public:
   ExpirySealer(const ReplicaOptions& options, const CausalState& causal, const CellStore& cells,
-               LocalWriter& writer)
-      : options_(options), causal_(causal), cells_(cells), writer_(writer) {}
+               const Stability& stability, LocalWriter& writer)
+      : options_(options), causal_(causal), cells_(cells), stability_(stability), writer_(writer) {}
 
   // Call one of these before remote writes are applied, and after_merge() once they are logged.
   void before_merge(const Delta& delta);
   void before_merge(const std::vector<SyncSlice>& parts);
   void after_merge();
+  // A later time has taken the place of `time`. If that has passed, what it has seen still expires.
+  void outlast(const std::string& key, Moment time);
 
-  bool has_notices() const { return !notices_.empty(); }
-  std::map<std::string, SealNotice> take_notices() { return std::exchange(notices_, {}); }
+  bool has_notices() const { return !notices_.keys.empty(); }
+  SealNotices take_notices() { return std::exchange(notices_, {}); }
 
  private:
   // The incoming writes of one key.
@@ -62,17 +70,19 @@ class ExpirySealer {
   bool needs_own_seal(const std::string& key, const Moment& latest, const Arrival& arrival,
                       const VersionVector& sender, bool is_sync) const;
   void seal(const std::string& key, const ExpiryContext& seen, bool held);
+  void seal_late(const std::string& key, Moment time);
   void notice(const std::string& key, SealNotice what);
 
   const ReplicaOptions& options_;
   const CausalState& causal_;
   const CellStore& cells_;
+  const Stability& stability_;
   LocalWriter& writer_;
   // Between before_merge() and after_merge().
-  std::vector<std::pair<std::string, ExpiryContext>> learned_late_;
+  std::vector<std::pair<std::string, Moment>> learned_late_;
   std::vector<std::string> merging_seals_;
 
-  std::map<std::string, SealNotice> notices_;
+  SealNotices notices_;
 };
 
 }  // namespace capstan::ap

@@ -54,7 +54,10 @@ bool KeyListing::encode(SymbolRange& out) {
       const std::string& key = keys[next_key_];
       table_.show(Space::kCell, key, [&](ByteView stored) {
         const Cell cell = decode_cell(stored);
-        if (cell.live()) items_.push_back({xxh3(key), hash_of(key, cell).low});
+        // The hash covers no mark, so a marked cell always differs.
+        const std::uint64_t salt = cell.marked ? 1U + std::to_underlying(role_) : 0U;
+        if (cell.live() || cell.marked)
+          items_.push_back({xxh3(key), hash_of(key, cell).low + salt});
       });
     }
   }

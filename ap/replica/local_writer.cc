@@ -282,7 +282,10 @@ void LocalWriter::hide_part(const std::string& key, const Cell& cell, const Cell
 
 std::size_t LocalWriter::answer_marks(const std::string& key) {
   const Cell cell = cells_.load(key).value_or(Cell());
-  std::optional<std::string> answer = written_mark(cell, combined_mark(cell));
+  ExpiryMark mark = combined_mark(cell);
+  // Under its new dot, the mark would look concurrent with the times that have followed it.
+  mark.unanswered &= cells_.marks().awaited().contains(key) || mutants::answer_stays_unanswered;
+  std::optional<std::string> answer = written_mark(cell, std::move(mark));
   const std::size_t bytes = answer ? answer->size() : 0;
   assign(key, std::move(answer));
   return bytes;

@@ -15,7 +15,9 @@ void MarkIndex::changed(const std::string& row, bool was_marked, const Cell* is)
     return;
   }
   CAPSTAN_ASSERT(any() || !was_marked);
-  count_ = count_ + (marked ? 1 : 0) - (was_marked ? 1 : 0);
+  for (std::uint64_t* count : {&count_, &by_bucket_.at(bucket_of(row))}) {
+    *count = *count + (marked ? 1 : 0) - (was_marked ? 1 : 0);
+  }
   Unsent entry{owner_of(row), false, row};
   entry.is_key = entry.owner == row;
   if (entry.is_key) check_awaited(row);

@@ -4,6 +4,8 @@
 // Memory: one name for each row or key that waits, and none for the other marked rows.
 #pragma once
 
+#include <array>
+#include <cstddef>
 #include <cstdint>
 #include <set>
 #include <string>
@@ -13,6 +15,7 @@
 
 #include "ap/replica/cell.h"
 #include "core/storage/table.h"
+#include "core/util/limits.h"
 
 namespace capstan::ap {
 
@@ -34,6 +37,7 @@ class MarkIndex {
   void stabilized(const std::string& row) { stable_.push_back(row); }
 
   bool any() const { return count_ > 0; }
+  bool any_in(std::size_t bucket) const { return by_bucket_.at(bucket) > 0; }
   // The rows whose changed marks the peers have yet to get.
   const std::set<Unsent>& unsent() const { return unsent_; }
   // The keys and leases that a renewal keeps, and whose contents have not come back yet.
@@ -45,6 +49,7 @@ class MarkIndex {
 
   const Table& table_;
   std::uint64_t count_ = 0;
+  std::array<std::uint64_t, kBuckets> by_bucket_{};
   std::set<Unsent> unsent_;
   std::set<std::string> awaited_;
   std::vector<std::string> stable_;

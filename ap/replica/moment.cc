@@ -8,7 +8,7 @@
 //              from cluster version 4: 64 it continues a renewal that overrules an expiry,
 //              128 it was set at quorum),
 //              [flag 4: dot of its register], [flag 8: dot of the register that first had the TTL],
-//              [flag 16: vector of the writes seen, with the latest actor of each node],
+//              [flag 16: vector of the writes seen (crdt/expiry_context.h)],
 //              [flag 32: counter of the key, as seen]
 //
 // From cluster version 4, the time of a lease itself has its ID, a vector and no dot.
@@ -84,7 +84,7 @@ std::string encode_moment(const Moment& moment) {
   }
   if (moment.content) put_dot(out, moment.content);
   if (moment.origin) put_dot(out, moment.origin);
-  if (moment.seen) put_vector(out, moment.seen->vector());
+  if (moment.seen) put_vector(out, moment.seen->entries());
   if (extended && !moment.totals.empty()) put_counter(out, moment.totals);
   return out;
 }
@@ -151,6 +151,14 @@ bool has_survivors(const Table& table, const std::string& key, const std::vector
   return may_have_cell(table, key, [&](const Cell& cell, bool is_key) {
     return !is_whole(sealed_part(times, cell, is_key), cell);
   });
+}
+
+bool is_persisted(const Table& table, const std::string& key) {
+  if (is_element(key)) return false;
+  const std::optional<Moment> latest = latest_expiry(applicable_moments(table, key));
+  return latest && latest->ms == kNever &&
+         (latest->content || !live_collections(table, key).empty() ||
+          stored_cell(table, key).value_or(Cell()).live());
 }
 
 std::vector<std::string> possible_collections(const Table& table, const std::string& key) {

@@ -43,6 +43,9 @@ inline std::optional<Moment> latest_moment(const Cell& row,
 bool has_writes_outside(const Table& table, const std::string& key, const ExpiryContext& seen);
 // Whether the seals among `times` leave anything of `key`, with the same limit.
 bool has_survivors(const Table& table, const std::string& key, const std::vector<Moment>& times);
+// Whether a PERSIST applies to contents of `key`. It must stay stored, because a member that loses
+// data, or a removed member's last writes, can bring the earlier deadline back at any time.
+bool is_persisted(const Table& table, const std::string& key);
 // The names of the key's collections, in order: of all types, and of those that have elements.
 std::vector<std::string> possible_collections(const Table& table, const std::string& key);
 std::vector<std::string> live_collections(const Table& table, const std::string& key);

@@ -120,9 +120,15 @@ void Rebuild::restore(const std::string& row, const Cell& salvaged) {
       (!expired || salvaged.deletes || !is_element(key))) {
     restore_register(row, salvaged);
   }
-  for (const CounterSlot& slot : salvaged.counter.slots()) {
-    if (slot.live() && is_missing(slot.dot()) && !expired) restore_slot(key, slot);
+  // A mark does not return, because it would hide rows here that a peer has renewed. What the peers
+  // hold of the key expires by their own deadline.
+  const Counter visible = salvaged.visible_counter();
+  for (const CounterSlot& slot : visible.slots()) {
+    if (!slot.live() || !is_missing(slot.dot()) || expired) continue;
+    const bool is_shared = seen.covers(Dot{slot.actor, slot.begun});
+    restore_slot(key, is_shared ? *salvaged.counter.find(slot.actor) : slot);
   }
+  if (salvaged.marked && !mutants::marks_salvaged) return;
   for (const Sibling& one : salvaged.siblings.all()) {
     const std::optional<Cell> now = cells_.load(key);
     const bool occupied = now && now->siblings.live();
@@ -130,6 +136,10 @@ void Rebuild::restore(const std::string& row, const Cell& salvaged) {
         (!occupied || (is_about_users(key) && *one.value > text_of(*now)) ||
          (is_expiry(key) && replaces_expiry(key, one, now->siblings)))) {
       writer_.assign(key, is_expiry(key) ? restored_time(*one.value) : *one.value);
+      if (!occupied || !is_expiry(key)) continue;
+      for (Moment& replaced : moments_of(now->siblings)) {
+        sealer_.outlast(key.substr(expiry_set().size()), std::move(replaced));
+      }
     }
   }
 }

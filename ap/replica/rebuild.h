@@ -32,6 +32,7 @@
 #include <optional>
 #include <string>
 
+#include "ap/replica/expiry_sealer.h"
 #include "ap/replica/local_writer.h"
 #include "ap/replica/refill.h"
 #include "ap/replica/stability.h"
@@ -41,14 +42,15 @@ namespace capstan::ap {
 class Rebuild {
  public:
   Rebuild(Table& table, Journal& journal, const PeerTable& peers, const CausalState& causal,
-          CellStore& cells, const Stability& stability, LocalWriter& writer)
+          CellStore& cells, const Stability& stability, LocalWriter& writer, ExpirySealer& sealer)
       : table_(table),
         journal_(journal),
         peers_(peers),
         causal_(causal),
         cells_(cells),
         stability_(stability),
-        writer_(writer) {}
+        writer_(writer),
+        sealer_(sealer) {}
 
   void load();
   // Earlier WAL records belong to the corrupted storage.
@@ -92,6 +94,7 @@ class Rebuild {
   CellStore& cells_;
   const Stability& stability_;
   LocalWriter& writer_;
+  ExpirySealer& sealer_;
   RefillState state_;
   bool has_salvage_ = false;
   bool has_rows_ = false;  // salvaged ones, including those that are restored

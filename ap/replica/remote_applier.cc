@@ -272,7 +272,12 @@ void RemoteApplier::overrule_marks(Bucket bucket, const std::string& key, const 
   for (const Sibling& one : std::vector(incoming.siblings.all())) {
     if (!one.value || causal_.context(bucket).covers(one.dot)) continue;
     ExpiryMark mark = decode_mark(*one.value);
-    if (overrule(mark, renewals, local, role)) replace_mark(incoming.siblings, one.dot, mark);
+    // During a sync, a pushed time can arrive before a mark that it follows.
+    std::vector<Renewal> concurrent = renewals;
+    std::erase_if(concurrent, [&](const Renewal& renewal) {
+      return follows_mark(renewal.time, one.dot) && !mutants::next_window_overrules;
+    });
+    if (overrule(mark, concurrent, local, role)) replace_mark(incoming.siblings, one.dot, mark);
   }
 }
 

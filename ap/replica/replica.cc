@@ -36,7 +36,12 @@ void Replica::tick() {
 // During a sync, only the bucket of the expiry row tells which renewals this replica has merged.
 std::optional<ExpiryMark> Replica::new_mark(const std::string& key, std::int64_t ms) const {
   if (cluster_version() < ClusterVersion::k4 || mutants::expiry_is_final) return std::nullopt;
-  return ExpiryMark{.ms = ms, .seen = ExpiryContext(bucket_vector(bucket_of(expiry_name(key))))};
+  const VersionVector seen = bucket_vector(bucket_of(expiry_name(key)));
+  return ExpiryMark{.ms = ms, .seen = stability_.context_of(seen)};
+}
+
+ExpiryContext Replica::shown_context() const {
+  return whole() ? stability_.context_of(vector()) : stability_.context_of(shown());
 }
 
 // ---- Durability ---------------------------------------------------------------------------------
@@ -186,6 +191,28 @@ bool Replica::handed_over() const {
     if (actor.node == options_.node) own.raise(actor, sequence);
   }
   return peers_.reachable_cover(own);
+}
+
+bool Replica::took_over(MemberId peer) const {
+  const Claim* claim = stability_.settled(peer);
+  if (claim == nullptr || claim->keeps_back) return false;
+  const auto has_seen_marks = [&](const std::string& key) {
+    const Cell cell = load(key).value_or(Cell());
+    return std::ranges::all_of(cell.siblings.all(),
+                               [&](const Sibling& mark) { return claim->vector.covers(mark.dot); });
+  };
+  return std::ranges::all_of(marks().awaited(), has_seen_marks) || mutants::contents_left_behind;
+}
+
+// A settled claim proves that the marks of that peer have arrived.
+bool Replica::may_owe_contents(const VersionVector& writes) const {
+  if (!moments().any() || cluster_version() < ClusterVersion::k4 || mutants::contents_left_behind) {
+    return false;
+  }
+  return owes_answers() || std::ranges::none_of(peers_.all(), [&](const auto& at) {
+           const Claim* claim = stability_.settled(at.first);
+           return claim != nullptr && claim->vector.covers(writes);
+         });
 }
 
 // ---- Heartbeats ---------------------------------------------------------------------------------

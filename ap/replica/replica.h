@@ -174,6 +174,7 @@ class Replica {
   const VersionVector& vector() const { return causal_.vector(); }
   // Includes the buckets that are ahead during a sync. A reader may have seen any of these writes.
   VersionVector shown() const { return causal_.joined_vector(); }
+  ExpiryContext shown_context() const;
   // The vector at the end of the sync that is being merged, if there is one.
   VersionVector visible_vector() const {
     VersionVector all = vector();
@@ -187,6 +188,7 @@ class Replica {
   Hash128 digest() const { return cells_.digest(); }
   Revision revision() const { return cells_.revision(); }
   std::uint64_t keys() const { return cells_.keys(); }  // without the elements of collections
+  std::uint64_t expiring_keys() const { return cells_.expiring_keys(); }
   std::uint64_t tombstones() const { return cells_.tombstones(); }
   std::size_t index_size() const { return cells_.index().size(); }
   const VersionVector& trimmed() const { return stability_.trimmed(); }
@@ -222,8 +224,10 @@ class Replica {
   std::uint64_t durable_group_hash() const { return journal_.durable().group; }
   // Whether the peer has reported its state under the current membership, and that is durable here.
   bool met(MemberId peer) const { return stability_.settled(peer) != nullptr; }
-  // As met(), and the peer has no salvaged writes left to restore.
-  bool took_over(MemberId peer) const { return met(peer) && !stability_.settled(peer)->keeps_back; }
+  // As met(), and the peer has no salvaged writes left to restore and no renewed contents to send.
+  bool took_over(MemberId peer) const;
+  // Whether every peer that holds `writes` may still lack the contents that they have renewed.
+  bool may_owe_contents(const VersionVector& writes) const;
 
   // See ap/replica/provisional_writes.h. Until the close, pass in no heartbeat, delta or chunk.
   void open_provisional() { provisional_.open(causal_.clock().last()); }
@@ -253,7 +257,7 @@ class Replica {
   const Moments& moments() const { return cells_.expiries(); }
   // The keys whose seals remote writes have affected since the previous call.
   bool has_seal_notices() const { return sealer_.has_notices(); }
-  std::map<std::string, SealNotice> take_seal_notices() { return sealer_.take_notices(); }
+  SealNotices take_seal_notices() { return sealer_.take_notices(); }
   ClusterVersion cluster_version() const { return options_.cluster_version(); }
   // Counts the changes to the rows of ap/engine/auth.h.
   std::uint64_t changes_of_users() const { return cells_.user_changes(); }
@@ -288,8 +292,8 @@ class Replica {
   LocalWriter writer_{options_, journal_, peers_, causal_, cells_, provisional_, exposed_, pusher_};
   TimestampRepair timestamps_{journal_, peers_, causal_, cells_, provisional_, exposed_, writer_};
   StaleWrites stale_{journal_, causal_, cells_, exposed_, stability_, writer_};
-  Rebuild rebuild_{table_, journal_, peers_, causal_, cells_, stability_, writer_};
-  ExpirySealer sealer_{options_, causal_, cells_, writer_};
+  ExpirySealer sealer_{options_, causal_, cells_, stability_, writer_};
+  Rebuild rebuild_{table_, journal_, peers_, causal_, cells_, stability_, writer_, sealer_};
   RemoteApplier applier_{journal_, causal_, cells_, buffer_, stability_, writer_, stale_, sealer_};
   SyncStage stage_{options_, table_, journal_, causal_, cells_, applier_};
   SyncClient client_{options_, rng_, journal_, peers_, causal_, cells_, writer_, applier_, stage_};

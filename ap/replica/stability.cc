@@ -67,6 +67,13 @@ Micros Stability::complete_until() const {
   return time;
 }
 
+// A write is trimmed only after all that any member held at that time has arrived.
+ExpiryContext Stability::context_of(const VersionVector& seen) const {
+  if (mutants::earlier_incarnations_assumed) return ExpiryContext::of(seen, seen, seen);
+  if (!causal_.any_ahead()) return ExpiryContext::of(seen, causal_.vector(), trimmed_);
+  return ExpiryContext::of(seen, causal_.joined_vector(), trimmed_);
+}
+
 void Stability::collect(bool salvaging) {
   CAPSTAN_ASSERT(claims_.size() == peers_.all().size());
   for (auto& [peer, claims] : claims_) settle_candidates(claims);

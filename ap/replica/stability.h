@@ -18,6 +18,7 @@
 #include "ap/replica/cell_store.h"
 #include "ap/replica/journal.h"
 #include "ap/replica/peer_table.h"
+#include "crdt/expiry_context.h"
 
 namespace capstan::ap {
 
@@ -38,6 +39,8 @@ class Stability {
   VersionVector stable() const;
   // This replica has every write that any member accepted before this time, by its own clock.
   Micros complete_until() const;
+  // The compact form of `seen`, to be stored with a key.
+  ExpiryContext context_of(const VersionVector& seen) const;
   // Garbage-collects stable tombstones. `salvaging`: see Rebuild::has_salvage().
   void collect(bool salvaging);
 

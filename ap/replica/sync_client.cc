@@ -159,6 +159,8 @@ void SyncClient::send_request() {
                       {}};
   for (std::size_t b = 0; request.full && b < kBuckets; ++b) {
     request.digests.push_back(cells_.digest(b));
+    // The server may have garbage-collected a write that is only hidden here.
+    if (cells_.marks().any_in(b) && !mutants::hidden_rows_uncompared) ++request.digests.back().low;
   }
   Body body = std::move(request);
   journal_.sync_bytes().ident += pack(body).size() + kEnvelopeBytes;

@@ -165,10 +165,11 @@ void SyncServer::compare(MemberId to, Session& session) {
 }
 
 // Changes suffice for a bucket that has seen the collected tombstones, or whose live cells are
-// equal.
+// equal. Digests do not cover the writes that marks hide, and later writes still depend on those.
 bool SyncServer::needs_whole(const SyncRequest& request, Bucket bucket) const {
   const BucketContext theirs{request.vector, find_ahead(request.ahead, bucket)};
-  return request.full && request.digests[bucket] != cells_.digest(bucket) &&
+  const bool has_marks = cells_.marks().any_in(bucket) && !mutants::stable_marks_unsent;
+  return request.full && (has_marks || request.digests[bucket] != cells_.digest(bucket)) &&
          !theirs.covers(stability_.trimmed());
 }
 

@@ -67,6 +67,17 @@ CAPSTAN_AP_MUTANT(split_batch_torn);    // I10 replay applies the first parts of
 
 CAPSTAN_AP_MUTANT(expiry_is_final);  // an expiry writes tombstones although a renewal can exist
 CAPSTAN_AP_MUTANT(renewal_ignored);  // a replica accepts a mark that its renewal overrules
+CAPSTAN_AP_MUTANT(earlier_incarnations_assumed);  // an expiry covers writes that have not arrived
+CAPSTAN_AP_MUTANT(stable_marks_unsent);           // a full sync omits the rows that marks hide
+CAPSTAN_AP_MUTANT(hidden_rows_uncompared);        // it leaves such rows on an old copy
+CAPSTAN_AP_MUTANT(overtaking_write_expires);  // a half-merged sync leaves an old TTL in force
+CAPSTAN_AP_MUTANT(marks_salvaged);                // a rebuilt replica repeats its old marks
+CAPSTAN_AP_MUTANT(persist_collected);  // an old copy can expire a key that has lost its TTL
+CAPSTAN_AP_MUTANT(next_window_overrules);  // a TTL that was set after an expiry undoes it
+CAPSTAN_AP_MUTANT(awaited_key_unsealed);  // its expired renewal removes later writes
+CAPSTAN_AP_MUTANT(answer_stays_unanswered);  // a replica waits for contents that no peer has
+CAPSTAN_AP_MUTANT(contents_left_behind);  // a member hands over a renewal without its contents
+CAPSTAN_AP_MUTANT(late_time_outlasted);  // expired contents take the TTL of a concurrent window
 
 CAPSTAN_AP_MUTANT(displaced_actor_kept);  // a running peer stays refused after another disk's beat
 

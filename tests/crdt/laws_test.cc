@@ -174,6 +174,41 @@ TEST_CASE("expiry context: the join is commutative, associative and idempotent, 
   }
 }
 
+TEST_CASE("expiry context: it covers the same writes as its version vector") {
+  Rng rng{1};
+  std::size_t shortened = 0;
+  for (int round = 0; round < 5000; ++round) {
+    VersionVector written, stable, a, b;
+    for (std::uint64_t node = 1; node <= 2; ++node) {
+      for (Incarnation incarnation = 1; incarnation <= 4; ++incarnation) {
+        const Actor actor{{node}, incarnation};
+        const Sequence last{rng.below(3)};
+        written.raise(actor, last);
+        for (VersionVector* part : {&stable, &a, &b}) {
+          part->raise(actor, rng.chance(0.5) ? last : Sequence{rng.below(last.value + 1)});
+        }
+      }
+    }
+    const ExpiryContext of_a = ExpiryContext::of(a, written, stable);
+    const ExpiryContext of_b = ExpiryContext::of(b, round % 2 == 0 ? b : written,
+                                                 round % 2 == 0 ? VersionVector() : stable);
+    ExpiryContext either = of_a, both = of_a;
+    either.join(of_b);
+    both.meet(of_b);
+    shortened += of_a.entries().entries().size() < a.entries().size() ? 1U : 0U;
+    for (const auto& [actor, last] : written.entries()) {
+      for (Dot dot{actor, {1}}; dot.sequence <= last; dot.sequence = next(dot.sequence)) {
+        REQUIRE(of_a.covers(dot) == a.covers(dot));
+        REQUIRE(of_b.covers(dot) == b.covers(dot));
+        REQUIRE(either.covers(dot) == (a.covers(dot) || b.covers(dot)));
+        REQUIRE(both.covers(dot) == (a.covers(dot) && b.covers(dot)));
+      }
+    }
+    CHECK(ExpiryContext::of(written, written, written).entries().entries().size() <= 2);
+  }
+  CHECK(shortened > 1000);
+}
+
 TEST_CASE("expiry register: seals remove exactly the increments that they saw, in any order") {
   for (std::uint64_t seed = 1; seed <= 300; ++seed) {
     CAPTURE(seed);

@@ -112,6 +112,20 @@ TEST_CASE("mutants: every broken rule of the replica is caught") {
       {&mutants::contents_not_awaited, read_precedes_restored_contents},
       {&mutants::local_renewal_awaited, renewing_node_stops_during_heal},
       {&mutants::expiry_awaits_all, cache_runs_while_member_is_away},
+      {&mutants::earlier_incarnations_assumed, expiry_precedes_earlier_incarnation},
+      {&mutants::hidden_rows_skipped, missed_renewal_expires_too},
+      {&mutants::late_time_outlasted, expired_window_meets_later_one},
+      {&mutants::late_time_outlasted, salvaged_time_replaces_expired_one},
+      {&mutants::stable_marks_unsent, empty_node_is_filled_beside_stable_mark},
+      {&mutants::marks_salvaged, corrupted_node_has_missed_persist},
+      {&mutants::persist_collected, old_copy_has_missed_persist},
+      {&mutants::hidden_rows_uncompared, old_copy_has_missed_persist},
+      {&mutants::overtaking_write_expires, write_overtakes_expiry_in_sync},
+      {&mutants::next_window_overrules, next_window_overtakes_expiry_in_sync},
+      {&mutants::awaited_key_unsealed, write_follows_awaited_renewal},
+      {&mutants::answer_stays_unanswered, two_new_windows_meet},
+      {&mutants::contents_left_behind, renewing_node_is_removed},
+      {&mutants::contents_left_behind, renewing_node_stops_gracefully},
   };
   for (const auto& row : directed) {
     INFO("directed schedule ", &row - directed);

@@ -6,6 +6,8 @@
 #include <string>
 #include <utility>
 
+#include "ap/replica/cell.h"
+#include "datatypes/expiry.h"
 #include "tests/ap/engine/redis_text.h"
 
 namespace capstan::ap::test {
@@ -137,5 +139,254 @@ inline std::string cache_runs_while_member_is_away() {
   }
   return "";
 }
+
+// Node 2 has a write of node 0's second incarnation, but not yet those of the first.
+inline std::string expiry_precedes_earlier_incarnation() {
+  EngineWorld world(3);
+  world.run(50);
+  const EngineWorld::Backup old_copy = world.back_up(0);
+  world.cut({{0, 1}, {2}});
+  redis(world, 0, "sadd s new");
+  world.run(5);
+  world.crash(0);
+  world.restore(0, old_copy);
+  world.cut({{0, 2}, {1}});
+  world.start(0);
+  world.run(30);
+  redis(world, 0, "set other v");
+  world.run(30);
+  world.cut({{0, 1}, {2}});
+  redis(world, 2, "sadd s old; pexpire s 200");
+  world.run(30);
+  return expect_everywhere(world, "smembers s", "new");
+}
+
+// Node 0 ends the renewal, which has expired too, before its marks reach the others.
+inline std::string missed_renewal_expires_too() {
+  EngineWorld world(3);
+  redis(world, 1, "hset s a 1 b 2 c 3 d 4 e 5 f 6 g 7 h 8; pexpire s 300");
+  world.run(20);
+  world.cut({{0}, {1, 2}});
+  redis(world, 1, "pexpire s 300");
+  world.run(50);
+  redis(world, 0, "hset s seen 1; hdel s seen");
+  for (const bool exhausted : {true, false}) {
+    world.exhaust_wal(1, exhausted);
+    world.exhaust_wal(2, exhausted);
+    world.heal();
+    world.run(3 * kSecondTicks / 2);
+  }
+  return expect_everywhere(world, "hgetall s", "nil");
+}
+
+// The expired window of node 2 reaches node 0, which has begun another one.
+inline std::string expired_window_meets_later_one() {
+  EngineWorld world(3);
+  world.run(20);
+  world.cut({{0, 1}, {2}});
+  redis(world, 2, "incrby hits 100; pexpire hits 200");
+  world.run(30);
+  redis(world, 0, "incr hits; expire hits 3600");
+  world.exhaust_wal(2, true);
+  world.heal();
+  world.run(50);
+  if (redis(world, 0, "get hits") != "1") return "the expired increments count";
+  world.exhaust_wal(2, false);
+  return expect_everywhere(world, "get hits", "1");
+}
+
+inline std::string salvaged_time_replaces_expired_one() {
+  EngineWorld world(3);
+  world.cut({{0}, {1, 2}});
+  redis(world, 0, "sadd s new; expire s 3600");
+  world.run(3 * kSecondTicks);
+  world.crash(0);
+  world.damage(0);
+  redis(world, 1, "sadd s old; pexpire s 10");
+  world.run(2);
+  world.heal();
+  world.start(0);
+  return expect_everywhere(world, "smembers s", "new");
+}
+
+// Node 0 finalizes marks, but learns only later that this one is stable.
+inline std::string empty_node_is_filled_beside_stable_mark() {
+  EngineWorld world(3);
+  redis(world, 1, "hincrby s n 5; pexpire s 300");
+  world.run(20);
+  world.cut({{0, 1}, {1, 2}});
+  world.run(10);
+  redis(world, 1, "hset s seen 1");
+  world.run(kSecondTicks);
+  world.crash(2);
+  world.wipe(2);
+  world.start(2);
+  world.run(kSecondTicks);
+  redis(world, 1, "hincrby s n 1");
+  world.run(20);
+  return redis(world, 2, "hget s n") == "1" ? "" : "the expired increments are back";
+}
+
+// Node 2 salvages its marks, and restores its rows once it has reached node 1 too.
+inline std::string corrupted_node_has_missed_persist() {
+  EngineWorld world(3);
+  miss_renewal(world);
+  redis(world, 0, "persist s");
+  world.crash(2);
+  world.damage(2);
+  world.cut({{0, 1}, {0, 2}});
+  world.start(2);
+  world.run(4 * kSecondTicks);
+  world.heal();
+  for (int tick = 0; tick < kSecondTicks; ++tick) {
+    world.run(1);
+    if (redis(world, 2, "hgetall s") != "user ann") return "the key has expired again";
+  }
+  return expect_everywhere(world, "hgetall s", "user ann");
+}
+
+// Node 2 goes back to a copy from before the PERSIST, and passes the old deadline alone.
+inline std::string old_copy_has_missed_persist() {
+  EngineWorld world(3);
+  redis(world, 0, "hset h user ann; incrby n 5; set s v; sadd gone m");
+  redis(world, 0, "expire h 2; expire n 2; expire s 2; expire gone 2");
+  world.run(kSecondTicks);
+  const EngineWorld::Backup old_copy = world.back_up(2);
+  redis(world, 0, "persist h; persist n; persist s");
+  world.run(5 * kSecondTicks);
+  world.crash(2);
+  world.restore(2, old_copy);
+  world.cut({{0, 1}, {2}});
+  world.start(2);
+  redis(world, 2, "hset h seen 1; incr n");
+  world.run(5 * kSecondTicks);
+  world.exhaust_wal(2, true);
+  world.heal();
+  world.run(kSecondTicks);
+  world.exhaust_wal(2, false);
+  return expect_everywhere(world, "hgetall h; get n; get s; scard gone",
+                           "seen 1 user ann; 6; v; 0");
+}
+
+// A sync merges the key's own row early and its expiry row late, or the other way round.
+inline std::string key_merged_apart(bool expiry_first) {
+  for (int number = 0;; ++number) {
+    std::string key = "k" + std::to_string(number);
+    const int distance = bucket_of(key) - bucket_of(expiry_name(key));
+    if ((expiry_first ? distance : -distance) >= 248) return key;
+  }
+}
+
+// Starts node 2 with a large backlog, and holds its disk when it has merged a part of that.
+inline bool stall_in_sync(EngineWorld& world) {
+  for (int i = 0; i < 100; ++i) world.put(0, "fill" + std::to_string(i), std::string(100'000, 'v'));
+  world.run(20);
+  world.start(2);
+  for (int tick = 0; tick < 3 * kSecondTicks; ++tick) {
+    world.run(1);
+    if (world.engine(2).fingerprint().ahead_hash == 0) continue;
+    world.hold_disk(2, true);
+    return true;
+  }
+  return false;
+}
+
+inline std::string write_overtakes_expiry_in_sync() {
+  const std::string key = key_merged_apart(false);
+  EngineWorld world(3);
+  redis(world, 0, "incrby " + key + " 100; expire " + key + " 1");
+  world.run(50);
+  world.crash(2);
+  world.run(3 * kSecondTicks);
+  if (!stall_in_sync(world)) return "the sync was merged in one step";
+  redis(world, 1, "incr " + key);
+  world.run(10);
+  world.hold_disk(2, false);
+  return expect_everywhere(world, "get " + key, "1");
+}
+
+inline std::string next_window_overtakes_expiry_in_sync() {
+  const std::string key = key_merged_apart(true);
+  EngineWorld world(3);
+  redis(world, 0, "incrby " + key + " 100; expire " + key + " 1");
+  world.run(50);
+  world.crash(2);
+  world.run(kSecondTicks);
+  redis(world, 0, "incr " + key);
+  if (!stall_in_sync(world)) return "the sync was merged in one step";
+  redis(world, 1, "expire " + key + " 3600");
+  world.run(10);
+  world.hold_disk(2, false);
+  return expect_everywhere(world, "get " + key, "1");
+}
+
+// Node 2 awaits the contents of a renewal until that has expired. Node 1 has never seen the key.
+inline std::string write_follows_awaited_renewal() {
+  EngineWorld world(3);
+  world.cut({{0, 2}, {1}});
+  redis(world, 0, "sadd s old; pexpire s 100");
+  world.run(5);
+  world.cut({{0}, {1}, {2}});
+  redis(world, 0, "pexpire s 800");
+  world.run(10);
+  redis(world, 2, "sadd s early");
+  world.exhaust_wal(0, true);
+  world.cut({{0, 2}, {1}});
+  world.run(80);
+  redis(world, 1, "sadd s late");
+  world.exhaust_wal(1, true);
+  world.cut({{0}, {1, 2}});
+  world.run(50);
+  world.exhaust_wal(0, false);
+  world.exhaust_wal(1, false);
+  return expect_everywhere(world, "smembers s", "late");
+}
+
+// Nodes 1 and 2 each begin a new window, and meet while node 0 is away.
+inline std::string two_new_windows_meet() {
+  EngineWorld world(3);
+  redis(world, 0, "sadd s old; pexpire s 100");
+  world.run(5);
+  world.cut({{0}, {1}, {2}});
+  world.run(10);
+  redis(world, 1, "sadd s a");
+  redis(world, 2, "sadd s b; expire s 3600");
+  world.cut({{0}, {1, 2}});
+  world.run(2 * kSecondTicks);
+  for (const auto& peer : world.engine(2).peer_progress()) {
+    if (peer.synced) return expect_everywhere(world, "smembers s", "a b");
+  }
+  return "node 2 waits for contents";
+}
+
+// Node 2 alone has the renewed contents, and gets the marks of the others only as it departs.
+inline std::string renewing_node_departs(bool is_removed) {
+  EngineWorld world(3);
+  redis(world, 0, "hset s user ann; expire s 1");
+  world.run(50);
+  world.cut({{0, 1}, {2}});
+  redis(world, 2, "expire s 3600");
+  world.run(4 * kSecondTicks);
+  world.exhaust_wal(2, true);
+  world.heal();
+  world.run(kSecondTicks);
+  if (is_removed) {
+    world.submit(0, MemberChangeRequest{.action = MemberChangeRequest::Action::kRemove,
+                                        .member = EngineWorld::id(2)});
+  }
+  const auto has_left = [&] {
+    return is_removed ? world.engine(0).peer_claims().size() == 1 : world.engine(2).hand_over();
+  };
+  for (int tick = 0; !has_left(); ++tick) {
+    if (tick == 3 * kSecondTicks) return "the node does not leave";
+    world.exhaust_wal(2, tick < kSecondTicks);
+    world.run(1);
+  }
+  world.crash(2);
+  world.run(kSecondTicks);
+  return redis(world, 0, "hgetall s") == "user ann" ? "" : "the contents have left with the node";
+}
+inline std::string renewing_node_is_removed() { return renewing_node_departs(true); }
+inline std::string renewing_node_stops_gracefully() { return renewing_node_departs(false); }
 
 }  // namespace capstan::ap::test

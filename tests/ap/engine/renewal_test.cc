@@ -215,6 +215,40 @@ TEST_CASE("ap renewal: directed scenarios") {
   CHECK(read_precedes_restored_contents() == "");
   CHECK(renewing_node_stops_during_heal() == "");
   CHECK(cache_runs_while_member_is_away() == "");
+  CHECK(expiry_precedes_earlier_incarnation() == "");
+  CHECK(missed_renewal_expires_too() == "");
+  CHECK(expired_window_meets_later_one() == "");
+  CHECK(salvaged_time_replaces_expired_one() == "");
+  CHECK(empty_node_is_filled_beside_stable_mark() == "");
+  CHECK(corrupted_node_has_missed_persist() == "");
+  CHECK(old_copy_has_missed_persist() == "");
+  CHECK(write_overtakes_expiry_in_sync() == "");
+  CHECK(next_window_overtakes_expiry_in_sync() == "");
+  CHECK(write_follows_awaited_renewal() == "");
+  CHECK(two_new_windows_meet() == "");
+  CHECK(renewing_node_is_removed() == "");
+  CHECK(renewing_node_stops_gracefully() == "");
+}
+
+TEST_CASE("ap renewal: a PERSIST counts as no TTL, and ends with its key") {
+  constexpr int kKeys = 3000;
+  EngineWorld world(2);
+  redis(world, 0, "set timed v ex 3600");
+  for (int i = 0; i < kKeys; ++i) {
+    redis(world, 0, on_key("sadd @ m; expire @ 9; persist @", "k" + std::to_string(i)));
+  }
+  world.run(3 * kSecondTicks);
+  world.crash(1);
+  world.start(1);
+  world.run(kSecondTicks);
+  for (std::size_t node = 0; node < 2; ++node) CHECK(world.status(node).expiring_keys == 1);
+  world.cut({{0}, {1}});
+  redis(world, 1, "persist timed");
+  redis(world, 0, "del timed");
+  for (int i = 0; i < kKeys; ++i) redis(world, 0, "srem k" + std::to_string(i) + " m");
+  world.heal();
+  world.run(5 * kSecondTicks);
+  for (std::size_t node = 0; node < 2; ++node) CHECK(!world.engine(node).expires());
 }
 
 TEST_CASE("ap renewal: random schedules keep what was renewed and revive nothing else") {

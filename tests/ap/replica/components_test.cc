@@ -60,7 +60,7 @@ struct Parts {
   Pusher pusher{options, journal, exposed};
   LocalWriter writer{options, journal, peers, causal, cells, provisional, exposed, pusher};
   StaleWrites stale{journal, causal, cells, exposed, stability, writer};
-  ExpirySealer sealer{options, causal, cells, writer};
+  ExpirySealer sealer{options, causal, cells, stability, writer};
   RemoteApplier applier{journal, causal, cells, buffer, stability, writer, stale, sealer};
   SyncStage stage{options, table, journal, causal, cells, applier};
 };
@@ -195,7 +195,8 @@ TEST_CASE_FIXTURE(Parts, "ap LocalWriter, Rebuild, WalReplay: a salvaged write r
     each->put(Space::kMeta, kept_name(row_of(1, "n")), encode_cell(salvaged));
   }
   const auto start = [](Parts& p, const Recovered& recovered) {
-    Rebuild rebuild(p.table, p.journal, p.peers, p.causal, p.cells, p.stability, p.writer);
+    Rebuild rebuild(p.table, p.journal, p.peers, p.causal, p.cells, p.stability, p.writer,
+                    p.sealer);
     rebuild.load();
     WalReplay(p.table, p.peers, p.causal, p.provisional, p.exposed, rebuild, p.applier)
         .run(recovered);
