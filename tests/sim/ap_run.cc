@@ -119,6 +119,7 @@ class ApRun {
     replacer_.finish();
     stop_clients();
     check_convergence();
+    if (world().failed()) return;
     lease_renewals_.verify(members_);
     renewals_.verify(members_);
     if (cluster_.options.keyspaces) keyspace_users_.verify(members_, kConvergeWithin);

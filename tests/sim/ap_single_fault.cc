@@ -119,7 +119,7 @@ void check_wrong_clock(Cluster& cluster, const std::vector<int>& members) {
 void check_hung_disk(Cluster& cluster, const std::vector<int>& members) {
   SingleFault run(cluster, members);
   const Micros until = cluster.world.now() + 2 * ap::Backpressure::kStallTimeout;
-  run.faulty().disk()->stall(until);
+  cluster.faults->hang_disk(run.faulty().number(), until);
   run.expect(run.run(run.faulty(), {"set", "~pending", "v"}) == Outcome::kUnknown,
              "a write to a hung disk was not answered with unknown");
   run.expect(run.run(run.faulty(), {"set", "~refused", "v"}) == Outcome::kFailed,

@@ -17,15 +17,13 @@ Cluster::Cluster(std::uint64_t seed, Options drawn, Counters& counts, Hooks hook
     faults->node_started(node);
     then(node);
   };
-  hooks.turned = [this, then = hooks.turned, oracle = LifecycleOracle(*this)](int node) mutable {
-    faults->node_turned(node);
-    oracle.turned(node);
-    then(node);
-  };
-  // Each node gets a copy of the hooks, and this oracle compares the nodes.
+  // Each node gets a copy of the hooks, and these oracles compare the nodes.
   const auto readiness = std::make_shared<ReadinessOracle>(*this);
-  hooks.turned = [then = hooks.turned, readiness](int node) {
+  const auto lifecycle = std::make_shared<LifecycleOracle>(*this);
+  hooks.turned = [this, then = hooks.turned, readiness, lifecycle](int node) {
     readiness->turned(node);
+    faults->node_turned(node);
+    lifecycle->turned(node);
     then(node);
   };
   std::vector<Port*> ports;

@@ -60,6 +60,11 @@ class Faults {
   void replace_disk(int node);
   // A member has just read that a keyspace is fenced.
   void fence_read(int node);
+  // Stalls the disk of a running node, also after the heal.
+  void hang_disk(int node, Micros until) {
+    log_.note(node, Effect::kStall, until);
+    nodes_.at(node).disk()->stall(until);
+  }
   std::uint64_t struck() const { return struck_; }
   MemberChanges& members() { return members_; }
   const FaultLog& log() const { return log_; }

@@ -1,6 +1,7 @@
 #include "tests/sim/lifecycle_oracle.h"
 
 #include "ap/engine/engine.h"
+#include "ap/gossip/members.h"
 
 namespace capstan::sim {
 namespace {
@@ -43,7 +44,8 @@ void LifecycleOracle::check_filled(const SimNode& node) {
     replica.owed = stable_;
   }
   replica.turned_at = cluster_.world.now();
-  stable_.join(engine.stable_vector());
+  // A removed replica has no peers, so all that it holds looks stable there.
+  if (engine.members().standing() != ap::Standing::kRemoved) stable_.join(engine.stable_vector());
   if (!engine.durable_vector().covers(replica.owed) && node.machine()->ready()) {
     cluster_.world.fail("ready means filled", node.name() + " is ready without its old writes");
   }

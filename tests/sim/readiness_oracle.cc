@@ -148,7 +148,11 @@ void ReadinessOracle::check_backlog(const SimNode& node, Process& process) {
 
 void ReadinessOracle::check_progress(const SimNode& node, Process& process, bool waits) {
   const Micros now = cluster_.world.now();
-  if (!waits || now < cluster_.options.chaos || cluster_.net->drop) {
+  const auto has_hung_disk = [&](const auto& any) {
+    return cluster_.faults->log().held_since(any->number(), Effect::kStall, now);
+  };
+  if (!waits || now < cluster_.options.chaos || cluster_.net->drop ||
+      std::ranges::any_of(cluster_.nodes, has_hung_disk)) {
     return process.waits_since.reset();
   }
   if (!process.waits_since) process.waits_since = now;

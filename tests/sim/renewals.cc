@@ -178,6 +178,8 @@ void Renewals::note_reply(Key& key, const Step& step, const Reply& reply) {
   }
   key.has_unaware_write = key.has_unaware_write || (step.element && is_unaware);
   if (!renews) return;
+  // An unverified clock does not expire the key that a write updates, so this renewal is in time.
+  if (step.may_be_late && step.element) key.has_lapsed = false;
   key.last_deadline = std::max(key.last_deadline, now + step.ttl + kDeadlineRounding);
   key.later_writes.clear();
 }
@@ -262,7 +264,7 @@ Renewals::Elements Renewals::elements_in(const Key& key, const ResponseOp& respo
 
 void Renewals::verify(const std::vector<int>& members) {
   for (Key& key : keys_) {
-    if (!key.first_write) continue;
+    if (!key.first_write || !key.is_checked) continue;
     for (const int node : members) {
       const auto problem = [&]() -> std::string {
         const Step read{node, cluster_.world.now(), false};
