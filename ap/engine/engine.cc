@@ -185,7 +185,7 @@ void Engine::State::follow_episodes() {
 }
 
 bool Engine::State::may_reclaim() const {
-  return stop == Stop::kNo && fenced.empty() && !access.refusal(true) && disk.deletes_allowed() &&
+  return stop < Stop::kMark && fenced.empty() && !access.refusal(true) && disk.deletes_allowed() &&
          !wal.pressure().congested();
 }
 
@@ -208,7 +208,7 @@ bool Engine::State::sweep() {
        .all_reachable = membership.all_reachable(),
        .may_be_tentative = config.cluster_version() >= ClusterVersion::k4 &&
                            !replica.has_staged_sync() && !mutants::expiry_awaits_all});
-  if (!may_reclaim()) return false;
+  if (stop != Stop::kNo || !may_reclaim()) return false;
   const auto first = std::ranges::find_if(present, [this](const Member& member) {
     return member.id == config.self || membership.reachable(member.id);
   });

@@ -255,6 +255,11 @@ bool Reclaimer::finish(const std::string& key, bool replaces, RequestBudget& bud
 
 // ---- Sweeping -----------------------------------------------------------------------------------
 
+bool Reclaimer::Step::ends(const Moment& time) const {
+  const auto is_its_seal = [&](const Moment& seal) { return !seal.open() && seal.ms == time.ms; };
+  return all || std::ranges::any_of(times, is_its_seal);
+}
+
 // The writer of a renewal restores rows without reading a clock. Once the renewal has expired too,
 // those rows need marks with its deadline, or they would return without one.
 bool Reclaimer::Step::must_mark_again(const Cell& cell) const {
@@ -276,9 +281,18 @@ bool Reclaimer::ends_missed_renewal(const std::string& key, const Step& step) co
   });
 }
 
-// Every renewal is here if all members have the key's times, and have reported since the deadline.
-std::optional<ExpiryMark> Reclaimer::tentative_mark(const std::string& key,
-                                                    const Step& step) const {
+bool Reclaimer::is_stable(const Cell& cell) const {
+  bool stable = true;
+  cell.each_dot([&](const Dot& dot) {
+    stable = stable && (replica_.trimmed().covers(dot) || replica_.everywhere(dot));
+  });
+  return stable;
+}
+
+// Every renewal is here if all members have the key's times and rows, and have reported since the
+// deadline. A row that arrives after the deadline can survive there, and can then be renewed.
+std::optional<ExpiryMark> Reclaimer::tentative_mark(const std::string& key, const Step& step,
+                                                    bool is_needed) const {
   if (step.replaces || std::ranges::any_of(step.times, is_deletion)) return std::nullopt;
   std::int64_t deadline = 0;
   for (const Moment& time : step.times) {
@@ -288,12 +302,13 @@ std::optional<ExpiryMark> Reclaimer::tentative_mark(const std::string& key,
   const bool is_awaited = replica_.marks().awaited().contains(key);
   if (is_awaited && !step.all) {
     // The new marks include the old ones, which the renewal must still overrule.
-    const auto old = overruled_mark(times, replica_.load(key).value_or(Cell()));
-    if (old) return ExpiryMark{.ms = old->ms, .seen = old->seen};
+    const Cell own = replica_.load(key).value_or(Cell());
+    const auto old = overruled_mark(times, own);
+    if (old && !step.must_mark_again(own)) return ExpiryMark{.ms = old->ms, .seen = old->seen};
   }
-  bool is_final = !is_awaited && replica_.complete_until() / kMillisecond >= deadline &&
-                  !ends_missed_renewal(key, step);
-  times.each_dot([&](const Dot& dot) { is_final = is_final && replica_.everywhere(dot); });
+  const bool is_final = !is_needed && !is_awaited && is_stable(times) &&
+                        replica_.complete_until() / kMillisecond >= deadline &&
+                        !ends_missed_renewal(key, step);
   return is_final ? std::nullopt : replica_.new_mark(key, deadline);
 }
 
@@ -350,6 +365,9 @@ bool Reclaimer::remove_rows(const std::string& key, Sweep& sweep, const Step& st
     const bool needs_mark =
         (is_key && has_marked) || (marks_again && all_times.must_mark_again(cell));
     if ((removed.empty() && !needs_mark) || !budget.write(name.size())) return;
+    if (!mark && !is_stable(cell) && !mutants::unstable_row_deleted) {
+      mark = tentative_mark(key, all_times, true);
+    }
     if (mark) {
       has_marked = true;
       mark->unanswered = is_key;

@@ -92,7 +92,7 @@ class Reclaimer {
     bool replaces = false;           // the removal is final
     RequestBudget* whole = nullptr;  // if set, the step completes the pass within this budget
 
-    bool ends(const Moment& time) const { return all || !time.open(); }
+    bool ends(const Moment& time) const;
     // Whether only the times that end here could restore the hidden writes of `cell`.
     bool must_mark_again(const Cell& cell) const;
   };
@@ -106,7 +106,10 @@ class Reclaimer {
   bool has_only_ttl(const std::string& key) const;
   std::optional<Step> step_before_write(const std::string& key);
   bool ends_missed_renewal(const std::string& key, const Step& step) const;
-  std::optional<ExpiryMark> tentative_mark(const std::string& key, const Step& step) const;
+  bool is_stable(const Cell& cell) const;
+  // `is_needed`: the sweep has met a row that some member lacks.
+  std::optional<ExpiryMark> tentative_mark(const std::string& key, const Step& step,
+                                           bool is_needed = false) const;
   void run(const std::string& key);
   // These return true when the pass is complete.
   bool take_step(const std::string& key, const Step& step);

@@ -17,6 +17,20 @@ namespace {
 
 constexpr std::size_t kRowsPerTick = 1024;
 
+// The deadline of a TTL that an unverified clock has suspended (ap/engine/deferred_expiry.h).
+std::optional<std::int64_t> suspended_deadline(const Sibling& time) {
+  const Moment moment = time.value ? decode_moment(*time.value) : Moment();
+  return moment.ms > kNever ? std::optional(moment.lease) : std::nullopt;
+}
+
+// The clock is verified by now. A deadline that has passed does not return.
+void resume_ttl(Sibling& time, const ClockReading& clock) {
+  const std::optional<std::int64_t> deadline = suspended_deadline(time);
+  if (!deadline) return;
+  time.value = encode_moment({*deadline, 0, decode_moment(*time.value).content});
+  if (*deadline <= clock.earliest / kMillisecond) time.value.reset();
+}
+
 }  // namespace
 
 void Rebuild::load() {
@@ -129,7 +143,8 @@ void Rebuild::restore(const std::string& row, const Cell& salvaged) {
     restore_slot(key, is_shared ? *salvaged.counter.find(slot.actor) : slot);
   }
   if (salvaged.marked && !mutants::marks_salvaged) return;
-  for (const Sibling& one : salvaged.siblings.all()) {
+  for (Sibling one : salvaged.siblings.all()) {
+    if (is_expiry(key) && !mutants::suspension_salvaged) resume_ttl(one, causal_.time());
     const std::optional<Cell> now = cells_.load(key);
     const bool occupied = now && now->siblings.live();
     if (one.value && is_missing(one.dot) &&
@@ -197,6 +212,14 @@ bool Rebuild::has_expired(const std::string& row, const Cell& salvaged) const {
   const std::optional<Moment> latest = latest_expiry(times);
   // The peers may have expired the key tentatively while this node was away.
   if (!latest && !own) return combined_mark(cells_.load(key).value_or(Cell())).unanswered;
+  for (const Sibling& time : expiry.siblings.all()) {
+    bool is_old =
+        suspended_deadline(time).value_or(kNever) <= causal_.time().earliest / kMillisecond;
+    salvaged.each_dot([&](const Dot& dot) {
+      is_old = is_old && (dot.actor.node != time.dot.actor.node || dot < time.dot);
+    });
+    if (is_old) return true;
+  }
   if (!latest || latest->lease != 0) return false;
   if (latest->open()) return latest->ms <= causal_.time().earliest / kMillisecond;
   return own ? is_whole(sealed_part(times, salvaged, is_key), salvaged)
@@ -239,6 +262,7 @@ void Rebuild::restore_expiry(const std::string& row, const Dot& original, const 
   const std::optional<Moment> current =
       latest_moment(cells_.load(expiry_name(key)).value_or(Cell()), restored);
   if (current && current->content == restored && current->ms >= expiry->ms) return;
+  if (expiry->ms > kNever) expiry->ms = std::exchange(expiry->lease, 0);  // it was suspended
   expiry->content = restored;
   writer_.assign(expiry_name(key), encode_moment(*expiry));
 }

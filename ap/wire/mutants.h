@@ -77,6 +77,7 @@ CAPSTAN_AP_MUTANT(next_window_overrules);  // a TTL that was set after an expiry
 CAPSTAN_AP_MUTANT(awaited_key_unsealed);  // its expired renewal removes later writes
 CAPSTAN_AP_MUTANT(answer_stays_unanswered);  // a replica waits for contents that no peer has
 CAPSTAN_AP_MUTANT(contents_left_behind);  // a member hands over a renewal without its contents
+CAPSTAN_AP_MUTANT(suspension_salvaged);  // a suspended TTL returns and is never resumed
 CAPSTAN_AP_MUTANT(late_time_outlasted);  // expired contents take the TTL of a concurrent window
 
 CAPSTAN_AP_MUTANT(displaced_actor_kept);  // a running peer stays refused after another disk's beat

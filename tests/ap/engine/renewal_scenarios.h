@@ -209,6 +209,61 @@ inline std::string salvaged_time_replaces_expired_one() {
   return expect_everywhere(world, "smembers s", "new");
 }
 
+// A wrong clock suspends the TTL on node 0, whose backend is then corrupted.
+inline std::string suspended_ttl_is_salvaged() {
+  EngineWorld world(3);
+  redis(world, 0, "sadd s old; expire s 8");
+  world.run(50);
+  world.cut({{0}, {1, 2}});
+  world.crash(0);
+  world.set_clock_error(0, 3600 * kSecond);
+  world.start(0);
+  redis(world, 0, "sadd s new");
+  world.run(3 * kSecondTicks);
+  world.crash(0);
+  world.damage(0);
+  world.set_clock_error(0, 0);
+  world.start(0);
+  return expect_everywhere(world, "smembers s", "nil");
+}
+
+// Node 0 has begun a new window when a renewal of the old one arrives, after its own deadline.
+inline std::string expired_renewal_meets_later_window() {
+  EngineWorld world(3);
+  redis(world, 1, "hset s a 1 b 2; pexpire s 300");
+  world.run(20);
+  world.cut({{0}, {1, 2}});
+  redis(world, 1, "pexpire s 300");
+  world.run(50);
+  redis(world, 0, "hset s f v; expire s 3600");
+  for (const bool exhausted : {true, false}) {
+    world.exhaust_wal(1, exhausted);
+    world.exhaust_wal(2, exhausted);
+    world.heal();
+    world.run(50);
+    if (redis_at_quorum(world, 0, "hgetall s") != "f v") return "node 0 waits for old contents";
+  }
+  return expect_everywhere(world, "hgetall s", "f v");
+}
+
+// Node 2 gets an element after the deadline, and renews it before it learns of node 0's expiry.
+inline std::string late_element_is_renewed() {
+  EngineWorld world(3);
+  redis(world, 0, "sadd s old; pexpire s 600");
+  world.run(20);
+  world.exhaust_wal(2, true);
+  redis(world, 1, "sadd s late");
+  world.run(35);
+  world.exhaust_wal(1, true);
+  world.run(40);
+  world.cut({{0}, {1, 2}});
+  world.exhaust_wal(2, false);
+  world.run(40);
+  const std::string held = redis(world, 2, "sadd s new; expire s 3600; smembers s");
+  world.exhaust_wal(1, false);
+  return held == "1; 1; late new" ? expect_everywhere(world, "smembers s", "late new") : held;
+}
+
 // Node 0 finalizes marks, but learns only later that this one is stable.
 inline std::string empty_node_is_filled_beside_stable_mark() {
   EngineWorld world(3);

@@ -226,6 +226,9 @@ TEST_CASE("ap renewal: directed scenarios") {
   CHECK(next_window_overtakes_expiry_in_sync() == "");
   CHECK(write_follows_awaited_renewal() == "");
   CHECK(two_new_windows_meet() == "");
+  CHECK(late_element_is_renewed() == "");
+  CHECK(suspended_ttl_is_salvaged() == "");
+  CHECK(expired_renewal_meets_later_window() == "");
   CHECK(renewing_node_is_removed() == "");
   CHECK(renewing_node_stops_gracefully() == "");
 }
