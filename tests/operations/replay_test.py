@@ -48,10 +48,10 @@ def replay(*arguments, code=0):
     return json.loads(done.stdout) if "--json" in arguments else done.stdout
 
 
-def isolate(cluster, isolated):
+def isolate(cluster, isolated, placement=None):
     cluster.partition(isolated)
     for node in cluster.nodes:
-        wait_until(lambda: node.status()["reachable"] == (1 if node is isolated else 2))
+        wait_until(lambda: node.status(placement)["reachable"] == (1 if node is isolated else 2))
 
 
 def run_script(node, key, script):
@@ -71,7 +71,7 @@ def agrees_with_heal_report(cluster, placement):
         wait_until(lambda: node.redis("BOUNDED.GET", placement.prefix + "ready")[1] > 0)
     for node in cluster.nodes:  # heal-report includes earlier writes that are still unconfirmed
         wait_until(lambda: not any(peer["lacks"] for peer in node.status(placement)["peers"]))
-    isolate(cluster, n1)
+    isolate(cluster, n1, placement)
     for name, scripts in CONCURRENT.items():
         for node, script in zip((n1, n2), scripts):
             run_script(node, f"{placement.prefix}t/{name}/k", script)
