@@ -1,5 +1,5 @@
 // One connection of the load generator. Every request gets exactly one reply, soon after the plan's
-// deadline at the latest. A lost connection is not reopened.
+// deadline at the latest. After a lost connection, the owner creates a new client.
 #pragma once
 
 #include <cstdint>

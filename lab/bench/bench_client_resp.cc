@@ -12,7 +12,8 @@ namespace capstan::lab {
 namespace {
 
 BenchReply classify_resp(const redisReply& reply) {
-  if (reply.type == REDIS_REPLY_ARRAY && reply.elements > 0) {
+  if (reply.type == REDIS_REPLY_ARRAY) {
+    if (reply.elements == 0) return {.not_found = true};
     return {.text = {reply.element[0]->str, reply.element[0]->len}};
   }
   if (reply.type != REDIS_REPLY_ERROR) return {.not_found = reply.type == REDIS_REPLY_NIL};

@@ -14,6 +14,7 @@ namespace capstan::lab {
 namespace {
 
 constexpr Micros kConnectPatience = 5 * kSecond;
+constexpr Micros kReconnectInterval = 100 * kMillisecond;
 constexpr std::uint32_t kPreloadInflightMin = 256, kPreloadInflightMax = 1024;
 constexpr std::size_t kErrorMessagesMax = 20;
 // At higher rates requests leave in small batches, because each wake-up costs CPU time.
@@ -27,7 +28,7 @@ Micros clock_micros(clockid_t clock = CLOCK_BOOTTIME) {
   return static_cast<Micros>(t.tv_sec) * kSecond + t.tv_nsec / 1000;
 }
 
-class Bench final : private BenchClient::Listener {
+class Bench final {
  public:
   Bench(BenchLoop& loop, const BenchPlan& plan, BenchRequests& requests)
       : loop_(loop), plan_(plan), requests_(requests), connect_timer_(loop.events()) {}
@@ -41,6 +42,28 @@ class Bench final : private BenchClient::Listener {
     Micros due = 0, sent = 0, idle_since = 0;
   };
 
+  struct Connection final : BenchClient::Listener {
+    Connection(Bench& owner, const NodeAddress& address) : bench(owner), at(address) { dial(); }
+    void dial() {
+      retry_at = clock_micros() + kConnectPatience;
+      client = BenchClient::connect(bench.loop_.events(), bench.plan_, at, *this);
+    }
+    void on_ready() override { bench.on_ready(*this); }
+    void on_closed(const Error& why) override { bench.on_closed(*this, why); }
+    void on_reply(std::uint32_t id, const BenchReply& reply) override {
+      --open;
+      bench.on_reply(id, reply);
+    }
+
+    Bench& bench;
+    const NodeAddress& at;
+    std::unique_ptr<BenchClient> client;
+    std::vector<std::uint32_t> parked;  // the slots that found it closed
+    std::uint64_t open = 0;             // requests
+    Micros retry_at = 0;                // if it is not ready by then
+    bool is_lost = false;
+  };
+
   bool connect(std::size_t count);
   bool preload();
   void measure();
@@ -52,17 +75,16 @@ class Bench final : private BenchClient::Listener {
     loop_.wake();
   }
 
-  void on_ready() override {
-    ++ready_;
-    loop_.wake();
-  }
-  void on_closed(const Error& why) override {
-    phase_ <= Phase::kPreloading ? abort(why) : note_error("lost a connection to " + why.context);
-  }
-  void on_reply(std::uint32_t id, const BenchReply& reply) override;
+  void on_ready(Connection& connection);
+  void on_closed(Connection& connection, const Error& why);
+  void on_reply(std::uint32_t id, const BenchReply& reply);
+  void reconnect();
+  void unpark(Connection& connection);
   void on_alarm();
 
   bool send(std::uint32_t id);
+  void send_or_park(std::uint32_t id, Micros now);
+  void reuse(std::uint32_t id, Micros now);
   void preload_next(std::uint32_t id);
   void issue(std::uint32_t id, Micros due, Micros now);
   void issue_due(Micros now);
@@ -80,7 +102,7 @@ class Bench final : private BenchClient::Listener {
   BenchRequests& requests_;
   net::Timer connect_timer_;
   PreciseAlarm alarm_;
-  std::vector<std::unique_ptr<BenchClient>> connections_;
+  std::vector<std::unique_ptr<Connection>> connections_;
   std::vector<Slot> slots_;
   std::deque<std::uint32_t> idle_;  // fixed rate; a queue, so that all connections get load
   Phase phase_ = Phase::kConnecting;
@@ -110,8 +132,8 @@ Result<BenchResult> Bench::run() {
 
 bool Bench::connect(std::size_t count) {
   for (std::size_t i = connections_.size(); i < count; ++i) {
-    connections_.push_back(BenchClient::connect(
-        loop_.events(), plan_, plan_.endpoints[i % plan_.endpoints.size()], *this));
+    connections_.push_back(
+        std::make_unique<Connection>(*this, plan_.endpoints[i % plan_.endpoints.size()]));
   }
   connect_timer_.start(kConnectPatience, [this] {
     abort({ErrorCode::kNotFound, "could not establish all connections within 5 s"});
@@ -119,6 +141,36 @@ bool Bench::connect(std::size_t count) {
   const bool connected = wait([&] { return ready_ == count; });
   connect_timer_.cancel();
   return connected;
+}
+
+void Bench::on_ready(Connection& connection) {
+  if (std::exchange(connection.is_lost, false)) {
+    ++result_.reconnects;
+    return unpark(connection);
+  }
+  ++ready_;
+  loop_.wake();
+}
+
+void Bench::on_closed(Connection& connection, const Error& why) {
+  if (phase_ <= Phase::kPreloading) return abort(why);
+  connection.retry_at = 0;
+  const bool was_lost = std::exchange(connection.is_lost, true);
+  note_error((was_lost ? "could not reconnect to " : "lost a connection to ") + why.context);
+}
+
+void Bench::reconnect() {
+  for (const auto& connection : connections_) {
+    if (!connection->is_lost) continue;
+    // A client with two protocols can still await replies on one of them.
+    if (connection->open == 0 && clock_micros() >= connection->retry_at) connection->dial();
+    unpark(*connection);
+  }
+}
+
+void Bench::unpark(Connection& connection) {
+  const Micros now = clock_micros();
+  for (const std::uint32_t id : std::exchange(connection.parked, {})) reuse(id, now);
 }
 
 bool Bench::preload() {
@@ -146,6 +198,7 @@ void Bench::measure() {
     if (plan_.grow && issued_++ >= plan_.keys) break;
     plan_.rate == 0 ? issue(id, begin_, begin_) : idle_.push_back(id);
   }
+  if (!plan_.grow) connect_timer_.every(kReconnectInterval, [this] { reconnect(); });
   on_alarm();
   wait([this] { return phase_ == Phase::kDraining && open_ == 0; });
   if (phase_ == Phase::kMeasuring) {  // interrupted
@@ -170,20 +223,26 @@ void Bench::on_alarm() {
 }
 
 bool Bench::send(std::uint32_t id) {
-  BenchClient& connection = *connections_[id % plan_.clients];
-  if (!connection.ready()) return false;
+  Connection& connection = *connections_[id % plan_.clients];
+  if (!connection.client->ready()) return false;
   ++open_;
-  connection.send(id, slots_[id].request);
+  ++connection.open;
+  connection.client->send(id, slots_[id].request);
   return true;
 }
 
-// The slot of a closed connection is not used again.
+void Bench::send_or_park(std::uint32_t id, Micros now) {
+  if (send(id)) return;
+  count(slots_[id], {Outcome::kFailed, "the connection is closed"}, now);
+  connections_[id % plan_.clients]->parked.push_back(id);
+}
+
 void Bench::issue(std::uint32_t id, Micros due, Micros now) {
   Slot& slot = slots_[id];
   slot.due = due;
   slot.sent = now;
   requests_.next(slot.request);
-  if (!send(id)) count(slot, {Outcome::kFailed, "the connection is closed"}, now);
+  send_or_park(id, now);
 }
 
 void Bench::issue_due(Micros now) {
@@ -209,14 +268,17 @@ void Bench::on_reply(std::uint32_t id, const BenchReply& reply) {
   if (ok && std::exchange(slot.request.then_update, false)) {
     slot.request.action = WorkloadAction::kUpdate;
     slot.request.operand = reply.text;
-    if (!send(id)) count(slot, {Outcome::kFailed, "the connection is closed"}, now);
-    return;
+    return send_or_park(id, now);
   }
   count(slot, reply, now);
   if (plan_.grow) return continue_growth(id, now);
+  reuse(id, now);
+}
+
+void Bench::reuse(std::uint32_t id, Micros now) {
   if (now >= window_end_) return;
   if (plan_.rate == 0) return issue(id, now, now);
-  slot.idle_since = now;
+  slots_[id].idle_since = now;
   idle_.push_back(id);
   issue_due(now);
 }
@@ -242,7 +304,10 @@ void Bench::count(const Slot& slot, const BenchReply& reply, Micros now) {
     if (measured(now)) {
       ++result_.ok;
       if (reply.declined) ++result_.declined;
-      if (reply.not_found) ++result_.not_found;
+      if (reply.not_found) {
+        ++result_.not_found;
+        ++part_.not_found;
+      }
       if (plan_.part > 0 || plan_.grow) part_.latency.record(took);
     }
     if (measured(plan_.rate == 0 ? now : slot.due)) {
@@ -279,6 +344,7 @@ void Bench::end_part(Micros now) {
 
 void Bench::end_window() {
   phase_ = Phase::kDraining;
+  connect_timer_.cancel();
   loop_.wake();
   add_cpu_times(1);
   result_.seconds = in_seconds(window_end_ - window_begin_);

@@ -5,6 +5,9 @@
 // Fixed rate    request i is due at i / rate. Latency counts from when it was due, so that a stall
 //               of the store is charged to every request that had to wait for it, sent or not
 //               (coordinated omission).
+//
+// A lost connection is opened again every 100 ms, except in a growth run. Each of its `inflight`
+// slots counts at most one failed request per attempt.
 #pragma once
 
 #include "lab/bench/bench_loop.h"

@@ -43,6 +43,7 @@ struct BenchPart {
   double from = 0, seconds = 0;  // of the measured time
   Histogram latency = {};        // microseconds, of successful operations
   std::uint64_t not_ok = 0;
+  std::uint64_t not_found = 0;  // successful reads that found no key
 };
 
 inline constexpr std::uint64_t kGrowthParts = 5;
@@ -100,6 +101,7 @@ struct BenchResult : OutcomeCounts {
   std::uint64_t declined = 0;    // part of `ok`: a bounded counter refused a decrement
   std::uint64_t not_found = 0;   // part of `ok`: a read found no key
   std::uint64_t never_sent = 0;  // fixed rate: due in the measured time, but not sent by its end
+  std::uint64_t reconnects = 0;  // lost connections that were opened again
   BenchLatency latency = {};
   // Counts of failed and unknown requests and of lost connections, by message.
   std::map<std::string, std::uint64_t> errors = {};

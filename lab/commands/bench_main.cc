@@ -57,6 +57,7 @@ std::string json_text(const BenchPlan& plan, const BenchResult& result) {
                               {"protocol", to_text(plan.protocol)},
                               {"declined", result.declined},
                               {"not_found", result.not_found},
+                              {"reconnects", result.reconnects},
                               {"send_lag", latency_json(result.latency.send_lag)},
                               {"generator_limited", result.generator_limited()}};
   if (plan.workload) {
@@ -74,13 +75,16 @@ void print_part(const BenchPart& part, bool json) {
                                      {"from", part.from},
                                      {"per_second", per_second},
                                      {"not_ok", part.not_ok},
+                                     {"not_found", part.not_found},
                                      {"latency", latency_json(part.latency)}};
     std::printf("%s\n", out.dump().c_str());
   } else {
-    std::printf("%6.1f s %9.0f/s ok %9llu errors   p50 %.2f   p99 %.2f   max %.2f ms\n", part.from,
+    std::printf("%6.1f s %9.0f/s ok %9llu errors   p50 %.2f   p99 %.2f   max %.2f ms", part.from,
                 per_second, static_cast<unsigned long long>(part.not_ok),
                 quantile_ms(part.latency, 0.5), quantile_ms(part.latency, 0.99),
                 quantile_ms(part.latency, 1));
+    if (part.not_found > 0) std::printf("   %s misses", std::to_string(part.not_found).c_str());
+    std::putchar('\n');
   }
   std::fflush(stdout);
 }
@@ -112,6 +116,12 @@ std::string plain_text(const BenchPlan& plan, const BenchResult& result) {
     out += line("all", result.latency.all) + "backlog: " + std::to_string(result.never_sent) +
            " scheduled requests were never sent; \"all\" includes their wait until the run ended\n";
   }
+  if (result.not_found > 0) {
+    out += "misses: " + std::to_string(result.not_found) + " of the " + std::to_string(result.ok) +
+           " ok operations were reads that found no key" +
+           (plan.preload ? "\n" : "; --preload writes the keys first\n");
+  }
+  if (result.reconnects > 0) out += "reconnects: " + std::to_string(result.reconnects) + '\n';
   if (result.declined > 0) {
     out += std::to_string(result.declined) +
            " of the ok operations were refusals by a bounded counter\n";
@@ -153,6 +163,10 @@ int bench_endpoints(const node::Invocation& call, BenchLoop& loop, BenchSettings
   if (result->has_no_reply() && !loop.interrupted())
     return call.fail(kNoReplyMessage, node::kExitUnknown);
   std::fputs((settings.json ? json_text : plain_text)(settings.plan, *result).c_str(), stdout);
+  if (result->ok == 0 && !loop.interrupted()) {
+    std::fflush(stdout);
+    return call.fail("no request succeeded", node::kExitNo);
+  }
   // A run with --every is there to show a disturbance, so errors are part of its result.
   return result->errors.empty() || settings.plan.part > 0 ? node::kExitDone : node::kExitNo;
 }
@@ -217,7 +231,7 @@ extern const node::Subcommand kBenchCommand = {.name = "bench",
                                                .help = R"(capstan bench [FLAGS]
 
 Measures the throughput and latency of Capstan, etcd or Redis. It overwrites
-keys at the endpoints.
+keys at the endpoints, and reopens lost connections.
 
   capstan bench --compare --against etcd,redis
   capstan bench --compare --quick --workload ycsb-a --rtt 80ms
@@ -244,7 +258,8 @@ the bytes written to disk, and the memory at its peak and after --idle.
   capstan bench --compare --grow --leader --against capstan=old/capstan
 
 Exit code: 0 measured, 1 requests failed, 2 invalid flags or a missing peer,
-5 the comparison could not run, 7 unreachable, 8 login refused.
+5 the comparison could not run, 7 unreachable, 8 login refused. With --every,
+failed requests give 1 only if none succeeded.
 )"};
 
 }  // namespace capstan::lab

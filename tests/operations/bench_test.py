@@ -3,6 +3,7 @@
 import contextlib
 import json
 import os
+import re
 import shutil
 import signal
 import socket
@@ -137,6 +138,42 @@ def failures_are_counted_and_exit_with_1():
         with Sandbox() as box, resp_server(lambda _: reply) as flags:
             result = box.run(*flags, code=1)
             assert result["ok"] == 0 and result[field] > 0, result
+
+
+@case
+def a_run_without_a_success_fails_also_with_every():
+    with Sandbox() as box, resp_server(lambda _: b"-NOPERM\r\n") as flags:
+        assert "no request succeeded" in box.run(*flags, "--json=false", "--every=100ms", code=1)
+
+
+@cluster_case(PROTOCOLS, on="ap", size=1)
+def misses_are_printed(cluster, protocol):
+    def run(*flags):
+        return cluster.nodes[0].cli("bench", *SHORT[:-1], protocol, "--op=get", "--keys=10",
+                                    "--rate=100", "--every=100ms", *flags).stdout
+
+    assert re.search(r"(?s) \d+ misses\n.*\nmisses: (\d+) of the \1 ok", text := run()), text
+    assert "misses" not in run("--preload")
+
+
+@cluster_case(PROTOCOLS, ["--rate=100", "--inflight=2"], on="ap", size=1)
+def the_load_resumes_after_a_restart(cluster, protocol, pace):
+    def await_part(condition):
+        assert any(condition(part) for part in map(json.loads, process.stdout)
+                   if part["kind"] == "bench_part"), "the run ended first"
+
+    (node,) = cluster.nodes
+    with Sandbox() as box:
+        process = box.start(f"--endpoints={node.address}", protocol, pace, "--clients=1", "--json",
+                            "--warmup=0s", f"--duration={DEADLINE:g}s", "--every=100ms")
+        await_part(lambda part: part["per_second"] > 0)
+        node.kill()
+        for _ in range(3):  # the errors last as long as the outage
+            await_part(lambda part: part["per_second"] == 0 < part["not_ok"])
+        node.start()
+        await_part(lambda part: part["not_ok"] == 0 < part["per_second"])
+        process.send_signal(signal.SIGINT)
+        assert json.loads(process.stdout.readlines()[-1])["reconnects"] > 0
 
 
 @case
