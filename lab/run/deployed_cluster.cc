@@ -11,9 +11,12 @@
 #include <utility>
 #include <variant>
 
+#include "core/api/key_range.h"
 #include "core/util/check.h"
+#include "lab/run/child_process_group.h"
 #include "lab/run/half.h"
 #include "lab/run/process_run.h"
+#include "lab/run/typed_commands.h"
 
 namespace capstan::lab {
 namespace {
@@ -30,7 +33,7 @@ class DeployedNodes final : public Half {
   void cut(const Sides& sides, Fault fault, Micros for_micros,
            std::function<void(std::string)> done) override {
     begin_step(std::move(done));
-    is_faulted_ = true;
+    is_faulted_ = is_injecting_ = true;
     if (options_.lab)
       return Half::cut(sides, fault, for_micros, std::bind_front(&DeployedNodes::end_step, this));
     kind_ = fault == Fault::kCut ? "partition" : to_text(fault);
@@ -42,6 +45,7 @@ class DeployedNodes final : public Half {
 
   void heal(std::function<void(std::string)> done) override {
     if (!is_faulted_) return done("");
+    is_injecting_ = false;
     begin_step([this, done = std::move(done)](const std::string& failure) {
       is_faulted_ = !failure.empty();
       done(failure);
@@ -52,14 +56,23 @@ class DeployedNodes final : public Half {
 
   // Call often. Returns true if no step is running.
   bool poll() {
-    if (child_ && (!child_->running() || now() > deadline_)) {
-      const std::string ending = child_->running() ? "did not end within 60 s" : child_->ending();
-      child_.reset();
-      end_step(ending == "exited with code 0"
-                   ? ""
-                   : '`' + command_ + "` " + ending + '\n' + file_text(output_).substr(0, 2000));
+    if (!child_) return !done_;
+    const std::optional<int> code = child_->exit_code();
+    if (code == 0) {
+      child_->release();  // it may have started a node or a proxy
+      end_command("");
+    } else if (code) {
+      if (!is_injecting_) child_->release();
+      end_command("exited with code " + std::to_string(*code));
+    } else if (now() > deadline_) {
+      end_command("did not end within 60 s");
     }
     return !done_;
+  }
+
+  // Ends a running fault command, so that it cannot act after the heal.
+  void cancel_injection() {
+    if (child_ && is_injecting_) end_command("was cancelled");
   }
 
  private:
@@ -69,23 +82,33 @@ class DeployedNodes final : public Half {
   }
   void end_step(const std::string& failure) { std::exchange(done_, {})(failure); }
 
+  void end_command(const std::string& failure) {
+    child_.reset();
+    end_step(failure.empty()
+                 ? ""
+                 : '`' + command_ + "` " + failure + '\n' + file_text(output_).substr(0, 2000));
+  }
+
   void execute(const std::string& command) {
     command_ = command;
     deadline_ = now() + 60 * kSecond;
-    write_file(output_, "");
-    auto child = ChildProcess::start({"/usr/bin/env", "FAULT_KIND=" + kind_,
-                                      "FAULT_NODES=" + affected_, "/bin/sh", "-c", command},
-                                     output_);
+    ProcessGroup::Variables variables = ProcessGroup::inherited_variables();
+    std::erase_if(variables, [](const auto& variable) {
+      return variable.first.starts_with("CAPSTAN_") || variable.first.starts_with("ETCD_");
+    });
+    variables["FAULT_KIND"] = kind_;
+    variables["FAULT_NODES"] = affected_;
+    auto child = ProcessGroup::start({"/bin/sh", "-c", command}, variables, output_);
     if (!child) return end_step(child.error().context);
     child_ = *std::move(child);
   }
 
   const DeployedOptions& options_;
   std::string output_, kind_, affected_, command_;
-  std::unique_ptr<ChildProcess> child_;
+  std::unique_ptr<ProcessGroup> child_;
   Micros deadline_ = 0;
   std::function<void(std::string)> done_;
-  bool is_faulted_ = false;
+  bool is_faulted_ = false, is_injecting_ = false;
 };
 
 class TemporaryKeyspace {
@@ -108,6 +131,7 @@ class TemporaryKeyspace {
   Result<Reply> call(std::uint32_t node, RequestBody body);
   Result<std::optional<KeyspaceRule>> change(std::uint32_t node, Action action,
                                              Mode mode = Mode::kAp);
+  Status delete_keys();
   Status check_member(std::uint32_t node, std::set<MemberId>& seen, ClusterId& cluster);
   // Repeats `attempt` until it succeeds, for up to 30 s.
   Status insist(const std::function<Status()>& attempt);
@@ -237,13 +261,34 @@ Result<KeyspaceRule> TemporaryKeyspace::create(Mode mode) {
   return **rule;
 }
 
-// Only the drop of an AP keyspace deletes its keys.
+Status TemporaryKeyspace::delete_keys() {
+  for (std::string from = prefix_;;) {
+    const Result<Reply> reply = call(0, single_command({"flush", from, end_of_prefix(prefix_)}));
+    if (!reply) return std::unexpected(reply.error());
+    const auto* txn = std::get_if<TxnResult>(&reply->body);
+    const auto* result = txn == nullptr || txn->responses.empty()
+                             ? nullptr
+                             : std::get_if<DataResult>(&txn->responses[0].result);
+    if (result == nullptr) return error_at(0, "invalid response to a deletion", ErrorCode::kIo);
+    if (const auto* error = std::get_if<DataError>(&result->value)) return error_at(0, error->text);
+    const auto* next = std::get_if<std::string>(&result->value);
+    if (next == nullptr) return {};
+    CAPSTAN_ASSERT(next->starts_with(prefix_));
+    from = *next;
+  }
+}
+
+// Only the drop of an AP keyspace deletes all its keys, including late writes. A CP keyspace is
+// emptied before its switch, because AP mode cannot hold every type.
 Status TemporaryKeyspace::remove() {
   if (!may_exist_) return {};
   const Status ok = insist([&]() -> Status {
     auto rule = change(0, Action::kList);
-    if (rule && *rule && !(*rule)->is_changing())
-      rule = change(0, (*rule)->mode == Mode::kAp ? Action::kDrop : Action::kSwitch);
+    if (rule && *rule && !(*rule)->is_changing()) {
+      const bool is_ap = (*rule)->mode == Mode::kAp;
+      if (Status emptied = is_ap ? Status() : delete_keys(); !emptied) return emptied;
+      rule = change(0, is_ap ? Action::kDrop : Action::kSwitch);
+    }
     if (!rule) return std::unexpected(rule.error());
     return *rule ? error_at(0, "its switch to AP mode has not ended") : Status();
   });
@@ -277,6 +322,7 @@ Status with_temporary_keyspace(ProcessRun& run, const DeployedOptions& options, 
       nodes.poll();
       return tick();
     });
+    nodes.cancel_injection();
     const auto is_idle = [&] { return nodes.poll(); };
     run.wait_until(is_idle);
     Status healed;

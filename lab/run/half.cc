@@ -54,7 +54,8 @@ class Under {
   void strip(DataResult& result) const {  // LMPOP and ZMPOP return their key first
     auto* items = std::get_if<std::vector<DataResult>>(&result.value);
     if (items == nullptr || items->empty()) return;
-    if (auto* key = std::get_if<std::string>(&items->front().value)) strip(*key);
+    if (auto* key = std::get_if<std::string>(&items->front().value)) return strip(*key);
+    for (DataResult& item : *items) strip(item);  // XREAD returns one such list per stream
   }
 
  private:

@@ -11,6 +11,14 @@ from cases import options
 EXAMPLES = Path(__file__).resolve().parents[2] / "examples"
 
 
+def is_running(pid):
+    """A zombie does not run. An orphan can stay one in a container."""
+    try:
+        return Path(f"/proc/{pid}/stat").read_text().rsplit(") ", 1)[1][0] != "Z"
+    except OSError:
+        return False
+
+
 class Compare:
     """Runs the command in an empty directory that holds `files`, and keeps its output."""
 

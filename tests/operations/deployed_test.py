@@ -1,6 +1,7 @@
 """Tests `capstan compare --endpoints` on running clusters."""
 
 import contextlib
+import os
 import select
 import signal
 import socket
@@ -13,7 +14,7 @@ import time
 from authority import Authority
 from cases import options
 from cluster import HOST, MODES, assert_equal, cluster_case, eventually_equal, main, wait_until
-from compare_command import Compare
+from compare_command import Compare, is_running
 
 # The expected replies are those of Redis.
 SCRIPT = {"w.lua": """
@@ -90,6 +91,40 @@ def an_interrupt_heals_and_removes_the_keyspace(cluster, _mode):
                 process.send_signal(signal.SIGTERM)  # timeout(1) also sends two
             assert "the temporary keyspace was removed" in process.stderr.read()
         assert_equal(process.returncode, 130)
+    assert_untouched(cluster)
+
+
+@cluster_case(["interrupt", "failure", "timeout"], on="cp", sample=lambda end: end != "timeout")
+def a_fault_command_ends_with_its_children_before_the_heal(cluster, end):
+    def pid(name):
+        path = cluster.directory / name
+        return int(wait_until(lambda: path.exists() and path.read_text()))
+
+    fault = "sleep 300 & echo $! >fault; " + ("exit 1" if end == "failure" else "wait")
+    with subprocess.Popen([options.program, "compare", *prepare(cluster), "--quick", "--rate=1",
+                           "--levels=ap-local", f"--fault-command={fault}",
+                           "--heal-command=sleep 300 & echo $! >heal"], cwd=cluster.directory,
+                          stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL) as process:
+        child = pid("fault")
+        if end == "interrupt":
+            process.send_signal(signal.SIGINT)
+        code = process.wait(50 if end == "interrupt" else None)
+    assert is_running(pid("heal")), "a heal command must be able to restart a node"
+    os.kill(pid("heal"), signal.SIGKILL)
+    assert_equal(code, 130 if end == "interrupt" else 5)
+    wait_until(lambda: not is_running(child), "the end of the fault command's child")
+    assert_untouched(cluster)
+
+
+@cluster_case(MODES, sample=lambda mode: mode == "cp")
+def streams_keep_their_names_and_are_removed(cluster, _mode):
+    script = """workload { duration = "1s", rate = 2 }
+    setup(function() for i = 1, 300 do db.call("XADD", "s" .. i, "*", "f", "v") end end)
+    query("read", 1, function()
+      local streams = db.call("XREAD", "STREAMS", "s1", "s2", 0, 0)
+      assert(streams[1][1] == "s1" and streams[2][1] == "s2")
+    end)"""
+    Compare("--workload=w.lua", "--levels=cp", *prepare(cluster), files={"w.lua": script})
     assert_untouched(cluster)
 
 
