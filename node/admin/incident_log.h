@@ -55,12 +55,13 @@ class IncidentLog {
   void hears(const std::string& member, bool heard, Micros at);
   // Records the differences from the previous member list.
   void set_members(const std::vector<Member>& members, Micros at);
+  // Appends a line, which includes its line feed.
+  void add(const std::string& line);
 
  private:
   explicit IncidentLog(Options options)
       : options_(std::move(options)), members_(options_.members) {}
   Status begin_file(bool goes_on);  // the same start of the node as the file before
-  void add(const std::string& line);
   void write_loop(const std::stop_token& stop);
 
   const Options options_;

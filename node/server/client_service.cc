@@ -7,6 +7,7 @@
 #include "core/util/limits.h"
 #include "cp/engine/engine.h"
 #include "engine/auth.h"
+#include "node/server/request_history.h"
 
 namespace capstan::node {
 namespace {
@@ -187,6 +188,18 @@ Answer ClientService::with_incident_record(const RequestBody& body, Answer answe
   };
 }
 
+Answer ClientService::with_history_record(const RequestBody& body, Answer answer) {
+  std::optional<RecordedRequest> request = RecordedRequest::of(body, loop_.now().wall);
+  if (!request) return answer;
+  return [this, request = *std::move(request), received = loop_.now().monotonic,
+          answer = std::move(answer)](Reply&& reply) mutable {
+    const ap::Engine* replica = machine_.ap_engine(reply.epoch);
+    history_->add(request.line(reply, net::Loop::clock().monotonic - received,
+                               replica != nullptr ? replica : machine_.ap_engine()));
+    answer(std::move(reply));
+  };
+}
+
 Answer ClientService::with_server_details(Epoch keyspace, Answer answer) {
   return [this, keyspace, answer = std::move(answer)](Reply&& reply) mutable {
     if (auto* status = status_in(reply.body)) {
@@ -210,6 +223,7 @@ Sequencing ClientService::submit(Request&& request, Answer answer) {
     if (urls) change->peer = to_text(urls->shortened(config_.usual_peer_tls));
   }
   if (incidents_) answer = with_incident_record(request.body, std::move(answer));
+  if (history_) answer = with_history_record(request.body, std::move(answer));
   if (change != nullptr || traits_of(request.body).scope == traits::kNode) {
     answer = with_server_details(request.epoch, std::move(answer));
   }

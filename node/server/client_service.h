@@ -23,17 +23,18 @@ namespace capstan::node {
 
 class ClientService final : public net::Handler {
  public:
-  // All arguments outlive the service's last call. `incidents` may be null.
+  // All arguments outlive the service's last call. `incidents` and `history` may be null.
   ClientService(net::Loop& loop, const ServeConfig& config, Machine& machine,
                 const PeerBridge& peers, const Monitor& monitor, RequestMetrics& metrics,
-                IncidentLog* incidents)
+                IncidentLog* incidents, IncidentLog* history = nullptr)
       : loop_(loop),
         config_(config),
         machine_(machine),
         peers_(peers),
         monitor_(monitor),
         metrics_(metrics),
-        incidents_(incidents) {}
+        incidents_(incidents),
+        history_(history) {}
 
   // A multi-step call submits its next request while the listener writes replies, after the machine
   // has ended its turn. That request must not wait for a tick, so it starts the next turn at once.
@@ -75,6 +76,7 @@ class ClientService final : public net::Handler {
   Answer with_password_check(std::string password, Answer answer);
   std::optional<Reply> resolve_write_id(OutcomeRequest& outcome) const;
   Answer with_incident_record(const RequestBody& body, Answer answer);
+  Answer with_history_record(const RequestBody& body, Answer answer);
   Answer with_server_details(Epoch keyspace, Answer answer);
   void ensure_turn();
   Sequencing submit(Request&& request, Answer answer);
@@ -86,6 +88,7 @@ class ClientService final : public net::Handler {
   const Monitor& monitor_;
   RequestMetrics& metrics_;
   IncidentLog* incidents_;
+  IncidentLog* history_;  // see node/server/request_history.h
   Passwords passwords_{loop_};
   FailoverMonitor failover_{machine_, *peers_.broker(), config_.sentinel_name,
                             [this] { return monitor_.health().ready; }};

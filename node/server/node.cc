@@ -106,6 +106,7 @@ struct Node::Parts final : net::TurnUser, net::AdminHandler {
   MemberTracker members{config};  // writes into the directory that `stores` locks
   std::unique_ptr<Machine> machine;
   std::unique_ptr<IncidentLog> incidents;  // null without --record
+  std::unique_ptr<IncidentLog> history;    // null without --record and --lab
   RequestMetrics requests;
   std::unique_ptr<FaultInjector> faults;
   std::unique_ptr<Monitor> monitor;
@@ -288,9 +289,14 @@ Status Node::Parts::open_record() {
                                .mode = config.mode,
                                .members = {}};
   for (const Member& member : machine->members()) options.members.push_back(member.name);
-  Result<std::unique_ptr<IncidentLog>> opened = IncidentLog::open(std::move(options));
+  Result<std::unique_ptr<IncidentLog>> opened = IncidentLog::open(options);
   if (!opened) return std::unexpected(opened.error());
   incidents = std::move(*opened);
+  if (!config.lab) return {};
+  options.path = config.data_dir + "/history.jsonl";
+  opened = IncidentLog::open(std::move(options));
+  if (!opened) return std::unexpected(opened.error());
+  history = std::move(*opened);
   return {};
 }
 
@@ -318,7 +324,7 @@ Status Node::Parts::open_ports() {
   monitor = std::make_unique<Monitor>(
       loop, Monitor::Sources{config, *machine, stores, peers, *faults, requests}, started);
   clients = std::make_unique<ClientService>(loop, config, *machine, peers, *monitor, requests,
-                                            incidents.get());
+                                            incidents.get(), history.get());
   join_probes.reset();
   overview = std::make_unique<Overview>(
       loop, *clients, config, [this]() -> const KeyspaceRules& { return machine->rules(); });
