@@ -3,7 +3,8 @@ include(GNUInstallDirs)
 
 install(TARGETS capstan)
 install(PROGRAMS deploy/rolling-upgrade DESTINATION "${CMAKE_INSTALL_DATADIR}/capstan")
-install(DIRECTORY examples DESTINATION "${CMAKE_INSTALL_DATADIR}/capstan")
+install(DIRECTORY examples DESTINATION "${CMAKE_INSTALL_DATADIR}/capstan"
+  REGEX "/(out|node_modules|package-lock\\.json|__pycache__|\\.pytest_cache)$" EXCLUDE)
 
 # Installs the output of `capstan ARGN` as directory/name. The program runs at install time, so the
 # build itself never has to execute it.

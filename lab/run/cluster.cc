@@ -53,6 +53,13 @@ std::vector<net::LabCommand> link_delays(const ClusterOptions& options, std::uin
   return commands;
 }
 
+auto gather_errors(std::uint32_t count, const FaultSender::Done& done) {
+  return gather_answers<std::string>(count, [done](std::vector<std::string> errors) {
+    std::erase(errors, "");
+    done(errors.empty() ? "" : errors.back());
+  });
+}
+
 }  // namespace
 
 Cluster::Cluster(net::Loop& loop, ClusterOptions options)
@@ -239,10 +246,7 @@ void Cluster::conflicts_of(Epoch keyspace, std::uint32_t node,
 }
 
 void Cluster::lab_all(const std::vector<net::LabCommand>& commands, const FaultSender::Done& done) {
-  const auto confirm = gather_answers<std::string>(size(), [done](std::vector<std::string> errors) {
-    std::erase(errors, "");
-    done(errors.empty() ? "" : errors.back());
-  });
+  const auto confirm = gather_errors(size(), done);
   for (std::uint32_t node = 0; node < size(); ++node) {
     faults_[node]->send(commands[node], std::bind_front(confirm, node));
   }
@@ -258,6 +262,19 @@ void Cluster::post_fault(std::uint32_t node, net::LabCommand command, FaultSende
          if (!reply) return done(failed + reply.error().context);
          done(reply->outcome == Outcome::kOk ? "" : failed + reply->detail);
        });
+}
+
+void Cluster::delay(const LinkLatency& links, const FaultSender::Done& done) {
+  ClusterOptions delayed = options_;
+  delayed.links = links;
+  std::vector<std::pair<std::uint32_t, net::LabCommand>> commands;
+  for (std::uint32_t node = 0; node < size(); ++node) {
+    for (const net::LabCommand& one : link_delays(delayed, node)) commands.emplace_back(node, one);
+  }
+  if (commands.empty()) return done("");
+  const auto confirm = gather_errors(static_cast<std::uint32_t>(commands.size()), done);
+  for (std::uint32_t i = 0; const auto& [node, command] : commands)
+    post_fault(node, command, std::bind_front(confirm, i++));
 }
 
 void Cluster::pause(std::uint32_t node) {

@@ -100,6 +100,8 @@ class Cluster final : public Nodes {
   void cut(const Sides& sides, Fault fault, Micros for_micros,
            std::function<void(std::string)> done) override;
   void heal(std::function<void(std::string)> done) override;
+  // Delays the links until the next heal. Requires a cluster without ClusterOptions::links.
+  void delay(const LinkLatency& links, const FaultSender::Done& done);
   void pause(std::uint32_t node) override;
   void resume(std::uint32_t node) override;
   void kill(std::uint32_t node) override;

@@ -23,6 +23,8 @@ GENERATED = {
 EXAMPLES = {f"share/capstan/examples/{name}.toml" for name in ("bank", "inventory", "social-feed")}
 EXAMPLES |= {f"share/capstan/examples/{name}.lua"
              for name in ("cart", "rate-limiter", "seats", "transfers")}
+EXAMPLES |= {f"share/capstan/examples/{name}" for name in (
+    "node-tickets/package.json", "node-tickets/tickets.cjs", "pytest-shop/test_shop.py")}
 PACKAGED = {
     *(f"usr/{path}" for path in EXAMPLES),
     "etc/capstan/server.toml",

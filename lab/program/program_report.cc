@@ -1,0 +1,251 @@
+#include "lab/program/program_report.h"
+
+#include <algorithm>
+#include <nlohmann/json.hpp>
+#include <ranges>
+#include <utility>
+
+#include "core/util/escape.h"
+#include "core/util/version.h"
+#include "lab/program/program_answer.h"
+#include "lab/report/figure_table.h"
+#include "lab/report/formatted.h"
+#include "lab/run/child_process.h"
+#include "node/config/terminal.h"
+
+namespace capstan::lab {
+namespace {
+
+std::string result_word(const TrialFigures* figures) {
+  return figures == nullptr ? "-" : std::string(kTrialResults[std::to_underlying(figures->result)]);
+}
+
+std::string level_word(const ProgramLevel& level) {
+  if (const TrialFigures* failed = level.counterexample()) return result_word(failed);
+  if (level.shares_failure_of) return "unsafe";
+  return level.runs.empty() ? "not run" : level.has_evidence() ? "passed" : "no evidence";
+}
+
+// Only the first placement runs at every level. A run that failed may have ended early.
+const TrialFigures* measured_run(const ProgramLevel& level) {
+  const auto first = std::ranges::find_if(
+      level.runs, [](const TrialFigures& one) { return one.trial.condition == Condition::kLag; });
+  return first == level.runs.end() || first->result != TrialResult::kPassed ? nullptr : &*first;
+}
+
+ReportTable program_results(const ProgramComparison& comparison) {
+  ReportTable table{.columns = {"Level", "Lag", "Partition", "Heal"}, .text_columns = 4};
+  for (std::size_t i = 0; const ProgramLevel& level : comparison.levels) {
+    table.rows.push_back(
+        {level.deployment.label() + (i++ == comparison.choice ? " (answer)" : "")});
+    for (const Condition condition : kFaultConditions) {
+      const TrialFigures* worst = level.worst(condition);
+      const bool is_idle = worst != nullptr && worst->result == TrialResult::kPassed &&
+                           !level.is_ruled_out() && !level.has_evidence();
+      table.rows.back().push_back(is_idle ? "no evidence" : result_word(worst));
+    }
+  }
+  return table;
+}
+
+ReportTable program_totals(const ProgramComparison& comparison) {
+  FigureTable<ProgramLevel> table;
+  for (const ProgramLevel& level : comparison.levels)
+    table.add_column(level.deployment.label(), level);
+  const auto sum = [](auto figure) {
+    return [figure](const ProgramLevel& level) {
+      std::uint64_t total = 0;
+      for (const TrialFigures& one : level.runs) total += figure(one);
+      return total;
+    };
+  };
+  table.heading("Totals");
+  table.count("runs", [](const ProgramLevel& level) { return level.runs.size(); });
+  table.count("requests", sum([](const auto& one) { return one.requests; }));
+  for (std::size_t i = 0; i < kAnomalies.size(); ++i) {
+    table.count_if_any(std::string(kAnomalies[i]),
+                       sum([i](const auto& one) { return one.total.counts[i]; }));
+  }
+  table.heading("With lag");
+  table.row("mean latency", [](const ProgramLevel& level) {
+    const TrialFigures* measured = measured_run(level);
+    return duration_text(measured == nullptr ? -1 : measured->mean_latency);
+  });
+  return table.table();
+}
+
+ReportTable key_table(const TrialFigures& figures, std::size_t rows) {
+  ReportTable table{.columns = {"Key"}};
+  for (const KeyAnomalies& key : figures.keys | std::views::take(rows))
+    table.rows.push_back({key.key});
+  for (std::size_t i = 0; i < kAnomalies.size(); ++i) {
+    if (figures.total.counts[i] == 0) continue;
+    table.columns.emplace_back(kAnomalies[i]);
+    for (std::size_t row = 0; row < table.rows.size(); ++row)
+      table.rows[row].push_back(std::to_string(figures.keys[row].counts[i]));
+  }
+  if (figures.affected_keys > rows)
+    table.rows.push_back({"and " + std::to_string(figures.affected_keys - rows) + " more"});
+  return table;
+}
+
+// The last lines of the output, printable.
+std::string output_tail(const TrialFigures& figures, std::size_t lines) {
+  const std::string_view all = figures.run.output;
+  const std::string_view text = all.substr(0, all.find_last_not_of("\r\n") + 1);
+  const std::size_t first = text.size() - std::min(text.size(), 200 * lines);
+  std::size_t from = text.size();
+  while (from > first && (text[from - 1] != '\n' || --lines > 0)) --from;
+  return (from > 0 ? "...\n" : "") + escape_controls(text.substr(from), "\n\t");
+}
+
+std::string trial_html(const TrialFigures& figures, bool is_open) {
+  std::string html = std::string(is_open ? "<details open>" : "<details>") + "<summary>" +
+                     escaped(trial_title(figures)) + "</summary>";
+  if (!figures.keys.empty()) html += report_table(key_table(figures, 20));
+  for (const KeyAnomalies& key : figures.keys | std::views::take(3))
+    html += report_note(key.key + ": " + key.example + '.');
+  const std::string output = output_tail(figures, is_open ? 12 : 30);
+  html += output.empty() ? report_note("The program printed nothing.")
+                         : "<pre class=\"card\">" + escaped(output) + "</pre>";
+  return html + "</details>\n";
+}
+
+std::string json_word(std::string_view words) {
+  std::string word(words);
+  std::ranges::replace(word, ' ', '_');
+  return word;
+}
+
+nlohmann::ordered_json trial_json(const TrialFigures& figures) {
+  using Json = nlohmann::ordered_json;
+  const auto with_counts = [](Json json, const AnomalyCounts& found) {
+    for (std::size_t i = 0; i < kAnomalies.size(); ++i)
+      json[json_word(kAnomalies[i])] = found.counts[i];
+    return json;
+  };
+  const ProgramRun& run = figures.run;
+  Json json{{"condition", kConditions[std::to_underlying(figures.trial.condition)]},
+            {"placement", figures.trial.placement},
+            {"connection_alone", figures.trial.alone ? Json(*figures.trial.alone + 1) : Json()},
+            {"result", json_word(result_word(&figures))},
+            {"exit_code", run.exit_code ? Json(*run.exit_code) : Json()},
+            {"duration_us", run.record.load_end},
+            {"partition", nullptr},
+            {"connections", run.connections},
+            {"nodes", Json::array()},
+            {"requests", figures.requests},
+            {"mean_latency_us", figures.mean_latency < 0 ? Json() : Json(figures.mean_latency)},
+            {"history_is_complete", run.history.is_complete},
+            {"shared_keys", figures.shared_keys},
+            {"affected_keys", figures.affected_keys},
+            {"keys", Json::array()},
+            {"output", output_tail(figures, 60)}};
+  for (const FaultWindow& fault : run.record.faults)
+    json["partition"] = {{"from_us", fault.from}, {"to_us", fault.to}};
+  for (const std::uint32_t node : figures.nodes) json["nodes"].push_back(node_name(node));
+  for (std::size_t i = 0; i < figures.outcomes.size(); ++i)
+    json["outcomes"][std::string(capstan::to_text(static_cast<Outcome>(i)))] = figures.outcomes[i];
+  for (const KeyAnomalies& key : figures.keys)
+    json["keys"].push_back(with_counts({{"key", key.key}, {"example", key.example}}, key));
+  return with_counts(std::move(json), figures.total);
+}
+
+}  // namespace
+
+std::string program_text(const ProgramComparison& comparison) {
+  const ProgramAnswer answer = program_answer(comparison);
+  std::string text = plain_paragraph(answer.text) + '\n';
+  for (const std::string& command : answer.commands) text += "  " + command + "\n\n";
+  for (const std::string& line : answer.warnings)
+    text += plain_paragraph("Warning: " + line) + '\n';
+  if (comparison.choice) text += plain_table(program_results(comparison)) + '\n';
+  for (const std::string& line : answer.reasons) text += plain_paragraph(line);
+  if (!answer.reasons.empty()) text += '\n';
+  for (const ProgramLevel& level : comparison.levels) {
+    const TrialFigures* failed = level.counterexample();
+    if (failed == nullptr) continue;
+    text += trial_title(*failed) + '\n';
+    if (!failed->keys.empty()) text += plain_table(key_table(*failed, 5));
+    const std::string output = output_tail(*failed, comparison.choice ? 5 : 30);
+    for (const auto line : std::views::split(output, '\n'))
+      text += "  | " + std::string(line.begin(), line.end()) + '\n';
+    text += '\n';
+  }
+  if (comparison.choice) text += plain_table(program_totals(comparison)) + '\n';
+  return text + plain_paragraph(answer.tested);
+}
+
+std::string program_html(const ProgramComparison& comparison) {
+  const ProgramAnswer answer = program_answer(comparison);
+  ReportPage page{
+      .title = "CP and AP: your program",
+      .subtitle =
+          escape_controls(node::separated_by(" ", comparison.options.command).substr(0, 200)),
+      .verdict = answer.text,
+      .failed = comparison.verdict() != Verdict::kYes,
+      .warnings = answer.warnings,
+      .command = comparison.options.plan.command,
+      .footer = "Capstan " + std::string(node::kVersion) + ", " + machine_description()};
+  for (const std::string& command : answer.commands)
+    page.lead_html += "<pre class=\"card\">" + escaped(command) + "</pre>\n";
+  if (comparison.choice) page.lead_html += report_table(program_results(comparison));
+  for (const std::string& line : answer.reasons) page.lead_html += report_paragraph(line);
+  std::string failures, others;
+  for (const ProgramLevel& level : comparison.levels) {
+    for (const TrialFigures& one : level.runs) {
+      const bool rules_out = &one == level.counterexample();
+      (rules_out ? failures : others) += trial_html(one, rules_out);
+    }
+  }
+  page.sections = {{"Failures", failures},
+                   {"Outcomes", comparison.choice ? report_table(program_totals(comparison)) : ""},
+                   {"Other runs", others},
+                   {"Coverage", report_paragraph(answer.tested)}};
+  return report_page(page);
+}
+
+std::string program_json(const ProgramComparison& comparison) {
+  using Json = nlohmann::ordered_json;
+  const ProgramAnswer answer = program_answer(comparison);
+  const auto& [options, levels, choice] = comparison;
+  Json json{{"v", 1},
+            {"kind", "program"},
+            {"program", options.command},
+            {"verdict", to_text(comparison.verdict())},
+            {"command", options.plan.command},
+            {"version", node::kVersion},
+            {"machine", machine_description()},
+            {"plan",
+             {{"nodes", options.plan.nodes},
+              {"rtt_us", options.rtt},
+              {"partition_us", options.partition},
+              {"timeout_us", options.timeout}}},
+            {"decision",
+             {{"column", choice ? Json(levels[*choice].deployment.key()) : Json()},
+              {"text", answer.text},
+              {"commands", answer.commands},
+              {"reasons", answer.reasons},
+              {"warnings", answer.warnings},
+              {"tested", answer.tested}}}};
+  for (const ProgramLevel& level : levels) {
+    Json column{{"level", to_text(level.deployment.level)},
+                {"result", json_word(level_word(level))},
+                {"runs", Json::array()}};
+    for (const TrialFigures& one : level.runs) column["runs"].push_back(trial_json(one));
+    json["columns"].push_back(level.deployment.key());
+    json[level.deployment.key()] = std::move(column);
+  }
+  return json.dump(1, ' ', false, Json::error_handler_t::replace) + '\n';
+}
+
+std::string program_log(const ProgramComparison& comparison) {
+  std::string text;
+  for (const ProgramLevel& level : comparison.levels) {
+    for (const TrialFigures& one : level.runs)
+      text += "==> " + trial_title(one) + '\n' + one.run.output + '\n';
+  }
+  return text;
+}
+
+}  // namespace capstan::lab

@@ -1,0 +1,17 @@
+// Shows a program's comparison with the page, the tables and the JSON layout of a workload report.
+//
+// Invariant: only the log contains the program's output unescaped.
+#pragma once
+
+#include <string>
+
+#include "lab/program/program_comparison.h"
+
+namespace capstan::lab {
+
+std::string program_text(const ProgramComparison& comparison);
+std::string program_html(const ProgramComparison& comparison);
+std::string program_json(const ProgramComparison& comparison);
+std::string program_log(const ProgramComparison& comparison);  // the output of every run
+
+}  // namespace capstan::lab
