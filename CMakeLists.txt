@@ -133,6 +133,7 @@ target_link_libraries(capstan_node PRIVATE capstan_schema)
 target_link_libraries(capstan_node PRIVATE PkgConfig::YAML)
 capstan_unit(capstan_node setup COLD FILES node/config/*.cc node/admin/api_client.cc
   node/admin/heal_*.cc node/admin/overview.cc node/server/join.cc node/server/restore.cc)
+capstan_unit(capstan_node history COLD FILES node/server/request_history.cc)
 capstan_unit(capstan_node migration FILES node/server/bolt_*.cc node/server/etcd_*.cc)
 capstan_unit(capstan_node server FILES node/*.cc LOCAL kFewRows)
 
@@ -155,6 +156,8 @@ capstan_unit(capstan_lab load_and_checkers FILES lab/check/*.cc lab/bench/bench_
   lab/bench/bench_client*.cc lab/bench/bench_requests.cc lab/run/app_client.cc
   lab/run/client_transport.cc lab/run/history_recorder.cc lab/run/virtual_*.cc lab/run/workload.cc
   lab/run/workload_synthetic.cc lab/run/typed_commands.cc)
+capstan_unit(capstan_lab program COLD FILES lab/program/*.cc lab/commands/compare_program.cc
+  lab/commands/compare_archive.cc lab/run/child_process_group.cc)
 capstan_unit(capstan_lab workload_file COLD FILES lab/run/workload_file.cc)
 capstan_unit(capstan_lab applications COLD FILES lab/run/workload_*.cc lab/run/replica_*.cc
   lab/run/script_*.cc lab/run/lua_*.cc lab/run/deploy*.cc lab/run/experiment_*.cc)

@@ -6,6 +6,8 @@
 #include "cli/subcommand.h"
 #include "core/util/trace.h"
 #include "lab/check/last_reads.h"
+#include "lab/commands/compare_archive.h"
+#include "lab/commands/compare_program.h"
 #include "lab/commands/compare_settings.h"
 #include "lab/commands/comparison.h"
 #include "lab/report/report.h"
@@ -28,6 +30,8 @@ std::string write_reports(const CompareSettings& settings, const OutputFiles& fi
   std::error_code error;
   std::filesystem::create_directories(settings.out, error);
   if (error) return "cannot create directory " + settings.out + ": " + error.message();
+  const Status kept = keep_other_reports({settings.stem, settings.short_stem}, files.at(".json"));
+  if (!kept) return kept.error().context;
   for (const auto& [extension, text] : files) {
     if (!write_file(settings.stem + extension, text))
       return "cannot write " + settings.stem + extension;
@@ -196,6 +200,7 @@ CompareAttempt compare_sweep(const CompareSettings& settings, std::FILE* story) 
 }
 
 int compare_command(const node::Invocation& call, const node::Parsed& flags) {
+  if (names_program(call, flags)) return compare_program(call, flags, write_reports);
   const auto settings = compare_settings(flags);
   if (!settings) return call.fail(settings.error().sentence);
   const Experiment& first = settings->experiments.front();
@@ -239,7 +244,7 @@ extern const node::Subcommand kCompareCommand = {
     .summary = "compare both modes under the same fault",
     .options = compare_options(),
     .run = compare_command,
-    .help = R"(capstan compare [FLAGS]
+    .help = R"(capstan compare [FLAGS] [-- COMMAND...]
 
 Runs one workload on a CP and an AP cluster through a fault, checks the
 histories and writes reports. --levels and --sweep default to simulated time.
@@ -248,6 +253,13 @@ histories and writes reports. --levels and --sweep default to simulated time.
   capstan compare --scenario kill --type counter
   capstan compare --workload cart --levels all
   capstan compare --scenario none --sweep rtt=0ms,40ms,80ms
+
+COMMAND is your own program or test suite. It runs on real nodes at each level,
+with replication lag, during a partition and across a heal. It finds them in
+REDIS_URL, ETCD_ENDPOINTS or CAPSTAN_ENDPOINTS, and must exit with 0.
+
+  capstan compare -- pytest tests/
+  capstan compare --program-port 6379 -- ./check.sh
 
 Exit code: 0 all checks passed, 1 a check failed, 5 undecided.
 )"};

@@ -1,10 +1,10 @@
 #include "lab/commands/compare_settings.h"
 
 #include <algorithm>
-#include <cctype>
 #include <cmath>
 
 #include "lab/commands/compare_endpoints.h"
+#include "lab/report/shell_word.h"
 #include "lab/run/user_input.h"
 
 namespace capstan::lab {
@@ -67,6 +67,10 @@ constexpr Option kCompareOptions[] = {
     {"key", OptionKind::kText, "FILE", "", "", "private key for --cert"},
     {"insecure-skip-tls-verify", OptionKind::kSwitch, "", "", "",
      "do not verify server certificates (insecure)"},
+    {"program-port", OptionKind::kNumber, "PORT", "", "", "fixed local port for COMMAND"},
+    {"program-timeout", OptionKind::kDuration, "TIME", "", "s", "limit of one run of COMMAND"},
+    {"program-partition", OptionKind::kDuration, "TIME", "", "s",
+     "longest partition during COMMAND (default: longer than its healthy run)"},
     {"out", OptionKind::kText, "DIR", "out", "", "directory for the reports"},
     {"history", OptionKind::kSwitch, "", "", "", "write histories for capstan check"},
     {"json", OptionKind::kSwitch, "", "", "", "print JSON; progress goes to stderr"},
@@ -395,17 +399,6 @@ FlagError complete_experiment(const node::Parsed& flags, const std::optional<Swe
                             " operations; lower --rate or --duration."};
   }
   return std::nullopt;
-}
-
-std::string quoted_for_shell(const std::string& word) {
-  const auto plain = [](char c) {
-    return std::isalnum(static_cast<unsigned char>(c)) != 0 ||
-           std::string_view("-_./,=:").contains(c);
-  };
-  if (!word.empty() && std::ranges::all_of(word, plain)) return word;
-  std::string text = "'";
-  for (const char c : word) text += c == '\'' ? "'\\''" : std::string(1, c);
-  return text + '\'';
 }
 
 // Includes the settings from the environment. Omits secrets and the flags that select output.

@@ -408,6 +408,7 @@ Result<Workload> load_workload(const std::string& source) {
   const std::string path = node::expand_home(source, node::process_environment()).value_or(source);
   std::string examples;
   for (const std::filesystem::path& example : shipped_examples()) {
+    if (!example.has_extension()) continue;  // the directory of a program
     examples += (examples.empty() ? " The examples are " : ", ") + example.stem().string();
     std::error_code error;
     if (example.stem() == source && !std::filesystem::is_regular_file(path, error))

@@ -57,7 +57,8 @@ const std::map<std::string, Names> kMayInclude = {
     {"lab/run", {"lab/check", "sim", "node/config"}},
     {"lab/report", {"lab/run"}},
     {"lab/bench", {"lab/report"}},
-    {"lab/commands", {"lab/bench", "cli"}},
+    {"lab/program", {"lab/report"}},
+    {"lab/commands", {"lab/bench", "lab/program", "cli"}},
     {"app", {"lab/commands"}},
 };
 
@@ -85,7 +86,7 @@ const Library kLibraries[] = {
     {R"(zlib\.h)", R"((tests/)?net/grpc/grpc_gzip.*)"},
     {R"(crypt\.h)", R"(node/server/passwords\.cc)"},
     {R"(boost/.*)", R"(net/http/http_reader\.cc|core/util/sliced_task\.cc)"},
-    {R"(simdjson\.h)", R"(lab/check/history_read\.cc|lab/report/replay\.cc)"},
+    {R"(simdjson\.h)", R"(lab/(check/history_read|report/replay|program/node_history)\.cc)"},
     {R"(histedit\.h|editline/.*)", R"(lab/commands/line_editor\.cc)"},
     {R"(CLI/.*|toml\+\+/.*|toml\.hpp)", R"(node/config/toml_library\.h)"},
     {R"(openssl/.*)", R"(net/io/(tls_.*|sha256\.cc)|net/http/websocket\.cc|net/resp/resp_scripts\.cc)"},
