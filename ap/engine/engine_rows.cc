@@ -42,7 +42,15 @@ std::size_t record_misrouted(Replica& replica, const std::string& name, const Ce
   const Stamp now = Hlc::at(replica.wall());  // only a register has a timestamp
   if (content_of(cell)) record(cell.tag, cell.value, false);
   for (const CounterSlot& slot : cell.counter.slots()) {
-    if (!slot.live()) continue;
+    // No vector covers a salvaged slot. It replicates with a later write of its node.
+    const auto has_carried_it = [&](const CounterSlot& later) {
+      return later.actor.node == slot.actor.node && slot.actor < later.actor &&
+             taken_along.covers(later.dot()) && !mutants::salvaged_slot_misrouted;
+    };
+    if (!slot.live() || (!replica.bucket_vector(bucket_of(name)).covers(slot.dot()) &&
+                         std::ranges::any_of(cell.counter.slots(), has_carried_it))) {
+      continue;
+    }
     record({now, slot.dot()}, data::counter_text("0", slot.value(), slot.kind), true);
   }
   for (const Sibling& one : cell.siblings.all()) {

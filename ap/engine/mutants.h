@@ -21,6 +21,8 @@ CAPSTAN_ENGINE_MUTANT(watches_wait_for_job);  // no watch stream is woken during
 CAPSTAN_ENGINE_MUTANT(page_ends_early);       // deleted keys count toward the end of a SCAN page
 CAPSTAN_ENGINE_MUTANT(marker_evicted_first);  // a switch deletes a marker before its additions
 
+CAPSTAN_ENGINE_MUTANT(salvaged_slot_misrouted);  // a switch reports an increment that it has copied
+
 // Expiry
 CAPSTAN_ENGINE_MUTANT(delete_keeps_marks);     // a renewal restores a key that a client has deleted
 CAPSTAN_ENGINE_MUTANT(contents_not_awaited);   // a quorum read misses the contents of a renewed key

@@ -346,6 +346,26 @@ inline bool stall_in_sync(EngineWorld& world) {
   return false;
 }
 
+// Node 2 evicts a counter that has moved to another keyspace. Only a salvage holds its increment.
+inline std::string salvaged_counter_is_evicted_in_sync() {
+  EngineWorld world(3);
+  world.cut({{0}, {1, 2}});
+  redis(world, 0, "incrby n 5");
+  world.run(3 * kSecondTicks);
+  world.crash(0);
+  world.damage(0);
+  world.start(0);
+  if (std::string wrong = expect_everywhere(world, "get n", "5"); !wrong.empty()) return wrong;
+  const VersionVector cutover = world.engine(2).vector();
+  world.crash(2);
+  if (!stall_in_sync(world)) return "the sync was merged in one step";
+  Engine& engine = world.engine(2);
+  engine.evict_rows({{"n", engine.rows().get(Space::kCell, "n").value_or("")}}, cutover, {}, false);
+  world.hold_disk(2, false);
+  world.run(kSecondTicks);
+  return world.status(2).conflicts == 0 ? "" : "the increment is in the conflict log";
+}
+
 inline std::string write_overtakes_expiry_in_sync() {
   const std::string key = key_merged_apart(false);
   EngineWorld world(3);
