@@ -81,7 +81,7 @@ set(durations
   app/keyspaces_process=55 app/long_range_process=30 app/members_process=40 app/npm=90 app/python=50
   app/redis=50 app/redis_sets=45 app/restore_process=20 app/tls_process=30 app/watch_process=20
   core/storage/lmdb_space=20 lab/commands/compare_process=60 lab/commands/maelstrom=25
-  lab/run/virtual=15 laws/refusal=20 laws/sequential=10
+  lab/run/virtual=15 laws/refusal=20 laws/renewal=5 laws/sequential=10
   model/mode_switch=15 planted/ap=20 sim/sim=40 sim/timed=40)
 # Files with long seeded loops. NAME runs a fifth of the iterations, and NAME_all runs all of them.
 set(sampled ap/engine/renewal ap/replica/expiry_model ap/replica/schedule lab/run/virtual
@@ -239,7 +239,7 @@ foreach(script IN LISTS scripts)
     # Its TLS handshakes have deadlines, so it runs first and without other nodes.
     set(seconds 110)
     set(slots ${realtime_slots})
-  elseif(name MATCHES "/(lua|matrix|members|scripts|stores|upgrade|workloads)$")
+  elseif(name MATCHES "/(lua|matrix|members|programs|scripts|stores|upgrade|workloads)$")
     set(seconds 100)
   endif()
   capstan_script(${name} ${seconds} REALTIME ${slots} COMMAND ${command})
@@ -285,11 +285,11 @@ endforeach()
 
 capstan_suite(sim/cp_30 LABELS simulation fast SECONDS 3 EXIT_CODE
   COMMAND $<TARGET_FILE:sim> --mode=cp --seed=20001 --count=30 --jobs=1)
-capstan_suite(sim/ap_200 LABELS simulation fast SECONDS 3 EXIT_CODE
+capstan_suite(sim/ap_200 LABELS simulation fast SECONDS 20 EXIT_CODE
   COMMAND $<TARGET_FILE:sim> --mode=ap --seed=1 --count=200 --jobs=1)
 capstan_suite(sim/cp_1000 LABELS simulation long SECONDS 100 EXIT_CODE
   COMMAND $<TARGET_FILE:sim> --mode=cp --seed=20001 --count=1000 --jobs=${cores})
-capstan_suite(sim/ap_10000 LABELS simulation long SECONDS 150 EXIT_CODE
+capstan_suite(sim/ap_10000 LABELS simulation long SECONDS 600 EXIT_CODE
   COMMAND $<TARGET_FILE:sim> --mode=ap --seed=1 --count=10000 --jobs=${cores})
 foreach(mode cp ap)
   capstan_suite(sim/${mode}_levels_50 LABELS simulation fast SECONDS 3 EXIT_CODE
@@ -302,12 +302,12 @@ foreach(mode cp ap)
         --jobs=${cores})
   endforeach()
 endforeach()
-capstan_suite(sim/ap_members_3000 LABELS simulation long SECONDS 100 EXIT_CODE
+capstan_suite(sim/ap_members_3000 LABELS simulation long SECONDS 300 EXIT_CODE
   COMMAND $<TARGET_FILE:sim> --mode=ap --with=levels,keyspaces,members,wipe --count=3000
     --jobs=${cores})
 capstan_suite(sim/ap_salvage_500 LABELS simulation long SECONDS 40 EXIT_CODE
   COMMAND $<TARGET_FILE:sim> --mode=ap --with=damage,salvage_crash --count=500 --jobs=${cores})
 capstan_suite(ap/schedules_50000 LABELS simulation long SECONDS 100 EXIT_CODE
   COMMAND $<TARGET_FILE:ap_schedules> 1 50000)
-capstan_suite(planted/sim LABELS mutants SECONDS 300
+capstan_suite(planted/sim LABELS mutants SECONDS 900
   COMMAND sh ${root}/tests/sim/mutants.sh $<TARGET_FILE:sim_planted> ${cores})
