@@ -153,11 +153,13 @@ set_property(DIRECTORY APPEND PROPERTY CMAKE_CONFIGURE_DEPENDS lab/run/script_ru
 file(CONFIGURE OUTPUT lua/script_runtime.inc CONTENT [[R"lua(@script_runtime@)lua"]] @ONLY)
 target_include_directories(capstan_lab PRIVATE ${PROJECT_BINARY_DIR}/lua)
 capstan_unit(capstan_lab load_and_checkers FILES lab/check/*.cc lab/bench/bench_load.cc
-  lab/bench/bench_client*.cc lab/bench/bench_requests.cc lab/run/app_client.cc
-  lab/run/client_transport.cc lab/run/history_recorder.cc lab/run/virtual_*.cc lab/run/workload.cc
+  lab/bench/bench_client*.cc lab/bench/bench_requests.cc)
+capstan_unit(capstan_lab clients FILES lab/run/app_client.cc lab/run/client_transport.cc
+  lab/run/history_recorder.cc lab/run/virtual_*.cc lab/run/workload.cc
   lab/run/workload_synthetic.cc lab/run/typed_commands.cc)
 capstan_unit(capstan_lab program COLD FILES lab/program/*.cc lab/commands/compare_program.cc
   lab/commands/compare_archive.cc lab/run/child_process_group.cc)
+capstan_unit(capstan_lab search COLD FILES lab/search/*.cc lab/run/key_prefixes.cc)
 capstan_unit(capstan_lab workload_file COLD FILES lab/run/workload_file.cc)
 capstan_unit(capstan_lab applications COLD FILES lab/run/workload_*.cc lab/run/replica_*.cc
   lab/run/script_*.cc lab/run/lua_*.cc lab/run/deploy*.cc lab/run/experiment_*.cc)

@@ -4,6 +4,7 @@ workload {
   duration = "8s",
   rate = 30,  -- operations per second per node
   crdt = true,  -- db.model is "lww" for a cart in one string, "crdt" for an add-wins set
+  accept = "disk-loss",  -- an item may be lost together with the only disk that holds it
   network = { rtt = "40ms" },
   fault = { kind = "partition", nodes = "n1", at = "3s", ["for"] = "3s" },
 }

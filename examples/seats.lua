@@ -4,6 +4,7 @@ workload {
   duration = "8s",
   rate = 20,  -- operations per second per node
   crdt = true,  -- db.model is "crdt" for seats in escrow: one node holds the right to sell each
+  accept = "disk-loss",  -- a sale may be lost together with the only disk that holds it
   network = { rtt = "40ms" },
   fault = { kind = "partition", nodes = "n1", at = "3s", ["for"] = "3s" },
 }

@@ -77,7 +77,6 @@ void Node::schedule_tick() {
 }
 
 Now Node::clock(Micros wall_offset) const {
-  constexpr Micros kWallOrigin = 1'700'000'000 * kSecond;
   return {.monotonic = time_.now() + (number_ + Micros{1}) * 1'000 * kSecond,
           .wall = time_.now() + kWallOrigin + wall_offset};
 }

@@ -13,6 +13,8 @@
 
 namespace capstan::sim {
 
+inline constexpr Micros kWallOrigin = 1'700'000'000 * kSecond;  // the Unix time at time 0
+
 class VirtualTime {
  public:
   using Event = std::move_only_function<void()>;

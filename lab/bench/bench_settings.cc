@@ -227,6 +227,8 @@ void BenchFlags::read_workload() {
   if (!loaded) return reject(loaded.error().context);
   Workload& workload = plan_.workload.emplace(std::move(*loaded));
   if (!workload.script.empty()) return reject(source + ": a script requires capstan compare.");
+  if (!workload.leader.empty())
+    return reject(workload.leader_origin + ": leader requires capstan compare.");
   if (workload.client != ClientPolicy())
     return reject(source + ": [client] requires capstan compare.");
   bool has_invariant = false;

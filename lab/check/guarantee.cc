@@ -52,6 +52,27 @@ Judged judge_causal_values(History registers, bool has_positions) {
   return {.verdict = why.empty() ? Verdict::kYes : Verdict::kNo, .why = std::move(why)};
 }
 
+Judged judge_staleness(History history, std::optional<Micros> bound) {
+  if (!bound) return {.verdict = Verdict::kUnknown, .why = "the staleness bound is unknown"};
+  for (Operation& op : history) {
+    if (!op.is_write()) op.start -= *bound;
+  }
+  Judged judged = judge_no_stale_read(history);
+  if (judged.verdict == Verdict::kYes) return judged;
+  judged.guilty.back().start += *bound;
+  judged.why = "a read missed a write that was older than the staleness bound:";
+  return judged;
+}
+
+Judged judge_session_order(const History& history) {
+  std::map<std::uint32_t, History> sessions;
+  for (const Operation& op : history) sessions[op.client].push_back(op);
+  for (const auto& [client, session] : sessions) {
+    if (Judged judged = judge_log_order(session); judged.verdict != Verdict::kYes) return judged;
+  }
+  return {};
+}
+
 }  // namespace
 
 std::optional<ComparedLevel> parse_level(std::string_view name) {
@@ -61,8 +82,14 @@ std::optional<ComparedLevel> parse_level(std::string_view name) {
 }
 
 std::string guarantee_name(ComparedLevel level) {
-  return std::array{"linearizable", "linearizable writes, committed reads",
-                    "causally consistent, no stale read", "causally consistent across nodes",
+  return std::array{"linearizable",
+                    "linearizable writes, bounded staleness",
+                    "linearizable writes, monotonic sessions",
+                    "linearizable writes, committed reads",
+                    "causally consistent, no stale read",
+                    "causally consistent",
+                    "causally consistent, bounded staleness",
+                    "causally consistent across nodes",
                     "causally consistent"}[std::to_underlying(level)];
 }
 
@@ -81,7 +108,7 @@ History register_operations(const History& history) {
 }
 
 Judged judge_guarantee(ComparedLevel level, const History& history,
-                       const LinearizableOptions& search) {
+                       const LinearizableOptions& search, std::optional<Micros> staleness) {
   History registers = register_operations(history);
   const bool has_positions = std::ranges::any_of(
       history, [](const Operation& op) { return op.acknowledged() && !op.seen.empty(); });
@@ -94,10 +121,13 @@ Judged judge_guarantee(ComparedLevel level, const History& history,
   };
   if (level == ComparedLevel::kCp || level == ComparedLevel::kApQuorum)
     add(judge_no_stale_read(history));
+  if (level == ComparedLevel::kCpBounded || level == ComparedLevel::kApBounded)
+    add(judge_staleness(history, staleness));
+  if (level == ComparedLevel::kCpSession) add(judge_session_order(history));
   if (level == ComparedLevel::kCp) {
     add(judge_log_order(history));
     add(search_linearization(registers, search));
-  } else if (level == ComparedLevel::kCpLocal) {
+  } else if (level <= ComparedLevel::kCpLocal) {
     History writes = history;
     std::erase_if(writes, [](const Operation& op) { return !op.is_write(); });
     add(judge_committed_reads(registers));

@@ -171,7 +171,8 @@ Result<Judged> judge_property(const HistoryFile& file, std::string_view property
   const History& all = file.operations;
   const std::optional<ComparedLevel> level = parse_level(file.level);
   const bool uses_clients =
-      property == "causal" || (property == "level" && level >= ComparedLevel::kApQuorum);
+      property == "causal" || (property == "level" && (level >= ComparedLevel::kApQuorum ||
+                                                       level == ComparedLevel::kCpSession));
   if (uses_clients && file.line_without_client != 0) {
     return error_at_line(file.line_without_client,
                          "--for=" + std::string(property) + " requires the field \"client\"");

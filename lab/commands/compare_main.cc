@@ -8,6 +8,7 @@
 #include "lab/check/last_reads.h"
 #include "lab/commands/compare_archive.h"
 #include "lab/commands/compare_program.h"
+#include "lab/commands/compare_search.h"
 #include "lab/commands/compare_settings.h"
 #include "lab/commands/comparison.h"
 #include "lab/report/report.h"
@@ -107,7 +108,8 @@ std::expected<WorkloadReport, RunFailure> record_deployments(const CompareSettin
       const std::string infix =
           '.' + deployment.key() + (i == 0 ? "" : ".seed" + std::to_string(plan.seed));
       histories->emplace(infix + ".operations.jsonl", operations_jsonl(run));
-      histories->emplace(infix + ".jsonl", to_jsonl(run.history, to_text(deployment.level)));
+      histories->emplace(infix + ".jsonl",
+                         to_jsonl(run.history, to_text(deployment.recorded_level())));
     }
     const auto name = &InvariantResult::dataset;
     if (!std::ranges::equal(column.invariants, report.columns.front().invariants, {}, name, name)) {
@@ -165,9 +167,11 @@ CompareAttempt compare_workload(const CompareSettings& settings, std::FILE* stor
   if (!workload->description.empty()) lines.insert(lines.begin(), workload->description);
   for (const std::string& line : lines) print(story, "           " + line + '\n');
   OutputFiles files;
-  const auto report =
+  auto report =
       record_deployments(settings, experiment, story, settings.history ? &files : nullptr);
   if (!report) return std::unexpected(report.error());
+  if (const auto failure = search_levels(settings, *report, story))
+    return std::unexpected(*failure);
   files[".json"] = workload_json(*report);
   files[".html"] = workload_html(*report);
   return CompareOutput{report->verdict(), workload_text(*report), std::move(files)};
@@ -212,6 +216,7 @@ int compare_command(const node::Invocation& call, const node::Parsed& flags) {
   std::FILE* story = settings->json ? stderr : stdout;
   // Simulated nodes would log to this process's stderr.
   if (first.plan.net == Network::kVirtual) set_trace_level(Level::kOff);
+  if (settings->replay) return replay_trial(call, *settings, *settings->replay);
   const CompareAttempt output = settings->sweep  ? compare_sweep(*settings, story)
                                 : first.workload ? compare_workload(*settings, story)
                                                  : compare_builtin_load(*settings, story);

@@ -3,9 +3,12 @@
 #include <algorithm>
 #include <cmath>
 
+#include "core/util/ascii.h"
 #include "lab/commands/compare_endpoints.h"
 #include "lab/report/shell_word.h"
 #include "lab/run/user_input.h"
+#include "node/config/addresses.h"
+#include "node/config/terminal.h"
 
 namespace capstan::lab {
 namespace {
@@ -19,7 +22,19 @@ constexpr Option kCompareOptions[] = {
     {"workload", OptionKind::kText, "NAME|FILE", "", "",
      "ycsb-a to ycsb-f, an example, or a TOML or Lua file; flags override it"},
     {"levels", OptionKind::kText, "all|LIST", "", "",
-     "choose among cp, cp-local, ap-quorum, ap-session, ap-local", "", false, node::kAnyCase},
+     "choose among cp, cp-bounded, cp-session, cp-local, ap-quorum, ap-write-quorum, ap-bounded, "
+     "ap-session, ap-local",
+     "", false, node::kAnyCase},
+    {"accept", OptionKind::kText, "none|LIST", "", "",
+     "faults that the search omits: partition, lag, crash, clock-offset, disk-loss", "", false,
+     node::kAnyCase},
+    {"trials", OptionKind::kNumber, "N", "", "",
+     "trials per level in the counterexample search; 0 skips it"},
+    {"replay", OptionKind::kText, "STEPS", "", "", "run only this counterexample"},
+    {"staleness", OptionKind::kDuration, "TIME", "", "s",
+     "bound of the bounded levels (default: 1s)"},
+    {"users", OptionKind::kNumber, "N", "", "", "number of users of a workload"},
+    {"leader", OptionKind::kText, "REGION|NODE", "", "", "CP leader (default: the fastest region)"},
     {"routing", OptionKind::kText, "failover|pinned|balanced", "failover", "",
      "how clients choose a node"},
     {"reach", OptionKind::kText, "side|all", "side", "", "nodes that partitioned clients reach"},
@@ -121,8 +136,8 @@ FlagError read_plan_flags(const node::Parsed& flags, PlanOptions& plan) {
   if (flags.has("rtt")) plan.links.rtt = flags.micros("rtt");
   if (time_outside("deadline", kDeadlineMin, kDeadlineMax))
     return flags.invalid("deadline", "10ms to 60s");
-  if ((flags.has("sweep") || flags.has("levels")) && !flags.has("net") && !plan.mixed &&
-      !plan.against_etcd)
+  if ((flags.has("sweep") || flags.has("levels") || flags.has("replay")) && !flags.has("net") &&
+      !plan.mixed && !plan.against_etcd)
     plan.net = Network::kVirtual;
   return std::nullopt;
 }
@@ -140,6 +155,15 @@ FlagError check_exclusive_flags(const node::Parsed& flags) {
       {"against", "rtt"},
       {"against", "sweep=rtt"},
       {"sweep", "history"},
+      {"sweep", "accept"},
+      {"sweep", "trials"},
+      {"sweep", "replay"},
+      {"replay", "history"},
+      {"replay", "seeds"},
+      {"replay", "trials"},
+      {"replay", "accept"},
+      {"replay", "net=loopback"},
+      {"replay", "net=netns"},
       {"sweep=rtt", "rtt"},
       {"sweep=nodes", "nodes"},
       {"sweep=nodes", "scenario=2|2|1"},
@@ -287,10 +311,56 @@ Result<Workload> default_workload(const PlanOptions& plan) {
                   .has_crdt_variant = plan.type != ValueType::kRegister};
 }
 
+FlagError read_search_flags(const node::Parsed& flags, Workload& workload,
+                            CompareSettings& settings) {
+  if (flags.has("trials")) {
+    if (flags.number("trials") < 0 || flags.number("trials") > 1'000'000)
+      return flags.invalid("trials", "0 to 1000000");
+    settings.trials = static_cast<std::uint32_t>(flags.number("trials"));
+  }
+  if (flags.has("accept")) workload.accepted.clear();
+  if (flags.has("accept") && flags.text("accept") != "none") {
+    for (const std::string& name : node::split(flags.text("accept"), ',')) {
+      Risk risk{};
+      if (!take_word(kRisks, node::trim_whitespace(name), risk))
+        return flags.invalid("accept",
+                             "none, or a list of " + node::listed({kRisks.begin(), kRisks.end()}));
+      workload.accepted.insert(risk);
+    }
+  }
+  if (!flags.has("replay")) return std::nullopt;
+  if (has_endpoints(flags))
+    return flag_conflict(flags, "--replay cannot be combined with --endpoints.");
+  Result<SearchTrial> trial = parse_trial(flags.text("replay"));
+  if (!trial) return node::UsageError{"--replay: " + trial.error().context};
+  settings.replay = *std::move(trial);
+  return std::nullopt;
+}
+
+FlagError read_client_flags(const node::Parsed& flags, ClientPolicy& client) {
+  if (flags.has("routing") && !take_word(kRoutings, flags.text("routing"), client.routing))
+    return flags.invalid("routing", "failover, pinned or balanced");
+  if (flags.has("reach") && !take_word(kReaches, flags.text("reach"), client.reach))
+    return flags.invalid("reach", "side or all");
+  if (flags.has("deadline")) client.deadline = flags.micros("deadline");
+  if (flags.has("users")) {
+    if (flags.number("users") < 2 || flags.number("users") > kUsersMax)
+      return flags.invalid("users", "2 to " + std::to_string(kUsersMax));
+    client.users = static_cast<std::uint32_t>(flags.number("users"));
+  }
+  if (flags.has("staleness")) client.staleness = flags.micros("staleness");
+  if (client.staleness <= 0 || client.staleness > kStalenessMax ||
+      client.staleness % kMillisecond != 0)
+    return flags.invalid("staleness",
+                         "whole milliseconds from 1ms to " + flag_duration(kStalenessMax));
+  return std::nullopt;
+}
+
 FlagError read_workload_flags(const node::Parsed& flags, Experiment& base,
                               CompareSettings& settings) {
   if (!flags.has("workload") && !flags.has("levels") && !has_endpoints(flags)) {
-    for (const std::string name : {"routing", "reach", "deadline"}) {
+    for (const std::string name :
+         {"routing", "reach", "deadline", "users", "staleness", "accept", "trials", "replay"}) {
       if (flags.has(name))
         return flag_conflict(flags, "--" + name + " requires --workload or --levels.");
     }
@@ -304,12 +374,8 @@ FlagError read_workload_flags(const node::Parsed& flags, Experiment& base,
     return flag_conflict(
         flags, "a script chooses its own keys, so --keys, --zipf and --sweep=skew do not apply.");
   }
-  ClientPolicy& client = workload->client;
-  if (flags.has("routing") && !take_word(kRoutings, flags.text("routing"), client.routing))
-    return flags.invalid("routing", "failover, pinned or balanced");
-  if (flags.has("reach") && !take_word(kReaches, flags.text("reach"), client.reach))
-    return flags.invalid("reach", "side or all");
-  if (flags.has("deadline")) client.deadline = flags.micros("deadline");
+  if (auto error = read_client_flags(flags, workload->client)) return error;
+  if (auto error = read_search_flags(flags, *workload, settings)) return error;
   const auto deployments = flags.has("levels") ? deployments_of(*workload, flags.text("levels"))
                                                : deployments_of(*workload);
   if (!deployments) return flags.invalid("levels", deployments.error());
@@ -367,6 +433,30 @@ void set_key_skew(Experiment& experiment, double skew) {
   }
 }
 
+// A scenario that names the side of the leader overrides the workload.
+FlagError choose_leader(const node::Parsed& flags, Experiment& experiment) {
+  auto& [plan, workload] = experiment;
+  const bool is_flag = flags.has("leader");
+  if (!is_flag && (!workload || workload->leader.empty() || plan.needs_leader)) return std::nullopt;
+  const std::string name = is_flag ? flags.text("leader") : workload->leader;
+  const LinkLatency& links = workload ? workload->links : plan.links;
+  for (std::uint32_t node = 0; node < plan.nodes && !name.empty(); ++node) {
+    if (ascii_lower(name) != node_name(node) && name != links.region_of(node)) continue;
+    if (plan.needs_leader && side_of(plan.sides, node) != side_of(plan.sides, *plan.leader))
+      return flag_conflict(flags,
+                           "this --scenario puts the leader on another side than --leader; change "
+                           "the sides with --cut.");
+    plan.leader = node;
+    return std::nullopt;
+  }
+  const std::string accepted =
+      "n1 to " + node_name(plan.nodes - 1) +
+      (links.regions.empty() ? "" : ", or one of " + node::listed(links.regions));
+  if (is_flag) return flags.invalid("leader", accepted);
+  return node::UsageError{workload->leader_origin + ": leader = \"" + name +
+                          "\" is invalid; expected " + accepted + '.'};
+}
+
 // Adds the fault and the timeline. If there is a sweep, its parameter gets `value`.
 FlagError complete_experiment(const node::Parsed& flags, const std::optional<Sweep>& sweep,
                               double value, Experiment& experiment) {
@@ -388,8 +478,9 @@ FlagError complete_experiment(const node::Parsed& flags, const std::optional<Swe
   // These runs are comparable only if the same node leads.
   if (sweep || experiment.workload || plan.against_etcd || plan.fault == Fault::kNone ||
       flags.has("rtt"))
-    plan.leader = plan.leader.value_or(0);
+    plan.leader = plan.leader.value_or(plan.links.best_leader(plan.nodes));
   if (plan.net == Network::kDeployed && !plan.needs_leader) plan.leader.reset();
+  if (auto error = choose_leader(flags, experiment)) return error;
   if (experiment.workload) {
     if (const Status fits = check_workload_size(*experiment.workload, plan); !fits)
       return node::UsageError{fits.error().context};
@@ -402,7 +493,9 @@ FlagError complete_experiment(const node::Parsed& flags, const std::optional<Swe
 }
 
 // Includes the settings from the environment. Omits secrets and the flags that select output.
-std::string command_from_flags(const node::Parsed& flags) {
+// A replay also omits those that do not affect a trial.
+std::string command_from_flags(const node::Parsed& flags, bool for_replay = false) {
+  constexpr std::string_view kNotInReplay[] = {"levels", "seeds", "trials", "accept", "net"};
   std::string command = "capstan compare";
   for (const Option& option : kCompareOptions) {
     const std::string name(option.name);
@@ -411,6 +504,8 @@ std::string command_from_flags(const node::Parsed& flags) {
       continue;
     if (is_endpoint_flag(name) &&
         (flags.source(name) != node::Source::kFlag || name == "password" || name == "lab-token"))
+      continue;
+    if (for_replay && (is_endpoint_flag(name) || std::ranges::count(kNotInReplay, name) > 0))
       continue;
     command += " --" + name;
     if (name == "user") {
@@ -436,6 +531,7 @@ std::string output_name(const node::Parsed& flags, const CompareSettings& settin
   if (flags.has("cut") && (workload || plan.sides != first_alone(plan.nodes)))
     name += '-' + cut_text(plan.sides, "_");
   if (flags.has("rtt")) name += "-rtt" + flag_duration(plan.links.rtt);
+  if (flags.has("leader")) name += "-leader-" + flags.text("leader");
   if (flags.on("zipf")) name += "-zipf";
   if (plan.durability != Durability::kSync) name += "-durability-" + flags.text("durability");
   if (flags.has("levels")) name += "-levels";
@@ -484,6 +580,12 @@ node::Checked<CompareSettings> compare_settings(const node::Parsed& flags) {
     if (!has_endpoints(flags)) continue;
     if (const auto error = check_deployable(*deployed, *experiment.workload, experiment.plan))
       return std::unexpected(*error);
+  }
+  settings.replay_command = command_from_flags(flags, true);
+  if (has_endpoints(flags)) {
+    const PlanOptions& plan = settings.experiments.front().plan;
+    if (!flags.has("nodes")) settings.replay_command += " --nodes " + std::to_string(plan.nodes);
+    if (!plan.leader) settings.replay_command += " --leader n1";
   }
   settings.stem = settings.out + '/' + output_name(flags, settings);
   if (const auto& [plan, workload] = settings.experiments.front(); !workload && !settings.sweep) {

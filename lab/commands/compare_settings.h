@@ -30,6 +30,9 @@ struct CompareSettings {
   std::string short_stem = {};  // of their copies, under the name that release 0.1.0 used; or empty
   bool json = false;
   bool history = false;
+  std::optional<std::uint32_t> trials = {};  // per level; 0: no search
+  std::optional<SearchTrial> replay = {};
+  std::string replay_command = {};  // see WorkloadReport
 };
 
 std::span<const node::Option> compare_options();

@@ -266,7 +266,6 @@ class LineChartPainter {
       path += connected ? 'L' + at : 'M' + at + "h0";  // h0 shows an isolated point as a dot
       connected = true;
       if (series.markers) markers += marker(index, at);
-      if (series.circled) bars += 'M' + at + "m-10 0a10 10 0 1 0 20 0a10 10 0 1 0 -20 0";
       if (point.low < point.high) {
         bars += 'M' + svg_point(x(point.x), y(point.low)) + "m-4 0h8m-4 0V" +
                 svg_pixels(y(point.high)) + "m-4 0h8";

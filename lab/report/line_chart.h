@@ -30,7 +30,6 @@ struct LineSeries {
   bool markers = false;
   std::vector<LinePoint> points = {};  // connected in this order
   std::optional<Sign> sign = {};  // drawn at each point instead of a line; only for report pages
-  bool circled = false;           // a ring surrounds each point
 };
 
 struct AxisTick {

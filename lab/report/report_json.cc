@@ -215,6 +215,64 @@ Json deployment_json(const WorkloadFigures& f) {
   return json;
 }
 
+Json trial_json(const TrialRecord& result, const std::vector<StoryStep>& story) {
+  Json json;
+  json["result"] = kTrialVerdicts[std::to_underlying(result.kind)];
+  json["invariant"] = result.invariant;
+  json["message"] = result.message;
+  json["operations"] = result.operations.size();
+  json["steps"] = Json::array();
+  for (const StoryStep& step : story) {
+    json["steps"].push_back({{"at_us", step.at}, {"text", step.text}, {"requests", step.requests}});
+  }
+  return json;
+}
+
+Json search_json(const WorkloadReport& report, const WorkloadFigures& f) {
+  Json json;
+  if (!f.search) return json;
+  const Coverage& coverage = f.search->coverage;
+  json["complete"] = f.search->is_complete;
+  json["trials"] = coverage.trials;
+  json["undecided"] = coverage.undecided;
+  json["user_moves"] = coverage.user_moves;
+  json["longest_partition_us"] = coverage.longest_partition;
+  for (std::size_t i = 0; i < kRisks.size(); ++i) json["faults"][kRisks[i]] = coverage.faults[i];
+  for (const OperationCoverage& op : coverage.operations) {
+    json["operations"].push_back({{"name", op.type.name},
+                                  {"started", op.started},
+                                  {"completed", op.completed},
+                                  {"wrote", op.wrote}});
+  }
+  json["races"] = Json::array();
+  for (const auto& [pair, counts] : coverage.races) {
+    Json& race = json["races"].emplace_back();
+    for (const std::uint32_t type : {pair.first, pair.second})
+      race["operations"].push_back(coverage.operations[type].type.name);
+    for (std::size_t i = 0; i < kRaces.size(); ++i) race[kRaces[i]] = counts[i];
+  }
+  Json& example = json["counterexample"];
+  if (const Counterexample* found = f.counterexample()) {
+    example = trial_json(found->result, counterexample_story(f));
+    example["replay"] = replay_command(report, f);
+  }
+  return json;
+}
+
+void add_reasons(const Decision& decision, Json& json) {
+  json["application_bug"] = decision.has_application_bug;
+  json["not_guaranteed"] =
+      decision.choice != nullptr ? missing_guarantees(decision.choice->deployment) : "";
+  json["rejected"] = Json::array();
+  for (const WorkloadFigures* f : decision.rejected)
+    json["rejected"].push_back({{"column", f->deployment.key()}, {"reason", rejection_reason(*f)}});
+  json["keyspaces"] = Json::array();
+  for (const KeyspaceAdvice& one : decision.keyspaces) {
+    json["keyspaces"].push_back(
+        {{"prefix", one.prefix}, {"holds", one.holds}, {"needs_renaming", one.needs_renaming}});
+  }
+}
+
 Json workload_plan_json(const Workload& workload, const PlanOptions& plan) {
   Json json{{"seed", plan.seed},
             {"nodes", plan.nodes},
@@ -230,6 +288,12 @@ Json workload_plan_json(const Workload& workload, const PlanOptions& plan) {
               {"timeout_us", workload.client.timeout_on(plan.links)}}},
             {"election_timeout_us", plan.links.election_timeout()},
             {"regions", plan.links.regions}};
+  json["leader_region"] = plan.leader ? plan.links.region_of(*plan.leader) : "";
+  json["client"]["users"] = workload.users_on(plan);
+  json["client"]["staleness_us"] = workload.client.staleness;
+  json["accept"] = Json::array();
+  for (const Risk risk : workload.accepted)
+    json["accept"].push_back(kRisks[std::to_underlying(risk)]);
   for (std::uint32_t from = 0; from < plan.nodes; ++from) {
     for (std::uint32_t to = 0; to < plan.nodes; ++to)
       json["rtt_us"][from][to] = plan.links.between(from, to);
@@ -300,11 +364,22 @@ std::string workload_json(const WorkloadReport& report) {
       {"within_spread", Json::array()},
       {"text", decision.text},
       {"commands", decision.commands}};
+  add_reasons(decision, json["decision"]);
   for (const WorkloadFigures* f : decision.ties)
     json["decision"]["within_spread"].push_back(f->deployment.key());
   for (const WorkloadFigures& f : report.columns) {
     json["columns"].push_back(f.deployment.key());
     json[f.deployment.key()] = deployment_json(f);
+    json[f.deployment.key()]["search"] = search_json(report, f);
+  }
+  return json.dump(1, ' ', false, Json::error_handler_t::replace) + '\n';
+}
+
+std::string replayed_trials_json(const std::vector<ReplayedTrial>& trials) {
+  Json json{{"v", 1}, {"kind", "trial"}};
+  for (const auto& [deployment, result, story] : trials) {
+    json["columns"].push_back(deployment.key());
+    json[deployment.key()] = trial_json(result, story);
   }
   return json.dump(1, ' ', false, Json::error_handler_t::replace) + '\n';
 }
@@ -318,6 +393,8 @@ std::string operations_jsonl(const WorkloadRun& run) {
               {"start_us", op.start},
               {"end_us", op.end},
               {"result", kCompletions[static_cast<std::size_t>(op.completion)]}};
+    line["user"] = op.client + 1;
+    if (op.queued > 0) line["queued_us"] = op.queued;
     if (op.reason != Reason::kNone) line["reason"] = capstan::to_text(op.reason);
     if (op.planned.count > 0) line["count"] = op.planned.count;
     if (op.planned.action == WorkloadAction::kScan) line["rows"] = op.rows;

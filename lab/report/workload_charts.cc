@@ -8,6 +8,7 @@
 
 #include "lab/report/formatted.h"
 #include "lab/report/report_plots.h"
+#include "lab/report/workload_search.h"
 
 namespace capstan::lab {
 namespace {
@@ -31,7 +32,9 @@ std::vector<ShadedInterval> faults_between(const WorkloadReport& report, Micros 
 SeriesColor deployment_color(const Deployment& deployment) {
   using enum SeriesColor;
   const SeriesColor local = deployment.model == DataModel::kCrdt ? kGreen : kAp;
-  return std::array{kCp, kGrey, kPurple, kPink, local}[std::to_underlying(deployment.level)];
+  return std::array{
+      kCp, kTeal, kGrey, kGrey, kPurple, kPurple, kTeal, kPink, local}[std::to_underlying(
+      deployment.level)];
 }
 
 std::string timed_fault_text(const TimedFault& fault, const PlanOptions& plan) {
@@ -39,27 +42,40 @@ std::string timed_fault_text(const TimedFault& fault, const PlanOptions& plan) {
          fault_text(fault.kind, *parse_sides(fault.nodes, plan.nodes));
 }
 
-LineChart latency_and_anomalies_chart(const WorkloadReport& report) {
-  LineChart chart{.title = "Latency against anomalies",
-                  .caption =
-                      "Anomalies are stale reads, lost writes and invariant violations. Bars show "
-                      "the range over seeds. Levels with equal results overlap. A ring marks a "
-                      "level that violated an invariant.",
-                  .x = {.label = "Mean healthy latency", .unit = "ms", .logarithmic = true},
-                  .y = {.label = "Anomalies per run"}};
-  for (const WorkloadFigures& column : report.columns) {
-    if (!column.unsupported.empty()) continue;
-    const Spread anomalies = spread_of(column.runs, [](const RunSummary& run) {
-      return run.stale_reads + run.lost_writes + run.violations;
-    });
-    const double latency = spread_of(column.runs, &RunSummary::latency_ms).mean;
-    LineSeries& series = chart.series.emplace_back(deployment_series(column.deployment));
-    series.markers = true;
-    series.circled = spread_of(column.runs, &RunSummary::violations).max > 0;
-    if (series.circled) series.name += " (violation)";
-    series.points = {{latency, anomalies.mean, anomalies.min, anomalies.max}};
+std::string levels_figure(const WorkloadReport& report, const Decision& decision) {
+  const auto latency = [](const WorkloadFigures& column) {
+    return column.unsupported.empty() ? spread_of(column.runs, &RunSummary::latency_ms).mean : -1;
+  };
+  double longest = 0.001;
+  for (const WorkloadFigures& column : report.columns) longest = std::max(longest, latency(column));
+  std::string intact, broken;
+  for (const std::size_t index : cheapest_first(report)) {
+    const WorkloadFigures& column = report.columns[index];
+    const bool is_answer = &column == decision.choice;
+    const double mean = latency(column);
+    const std::string note =
+        column.is_broken()
+            ? rejection_reason(column)
+            : formatted("%.1f %% unserved; ", percent_of(column.unserved(), column.attempted())) +
+                  (&column == decision.tested ? "passed the search" : "not fully searched");
+    (column.is_broken() ? broken : intact) +=
+        std::string("<li class=\"") +
+        (is_answer            ? "answer"
+         : column.is_broken() ? "unsafe"
+                              : "intact") +
+        "\"><b>" + escaped(column.deployment.label()) + (is_answer ? " <mark>Answer</mark>" : "") +
+        "</b><span class=\"n\">" + (mean < 0 ? "-" : formatted("%.1f ms", mean)) + "</span>" +
+        formatted("<i style=\"width:%.1f%%\"></i>", 100 * std::max(mean, 0.0) / longest) +
+        "<small>" + escaped(note) + "</small></li>\n";
   }
-  return chart;
+  const auto group = [](const std::string& heading, const std::string& rows) {
+    return rows.empty() ? "" : heading + "<ul class=\"levels\">" + rows + "</ul>";
+  };
+  return "<figure class=\"card\"><p class=\"title\">Latency and safety by level</p>" +
+         group("<p class=\"yes\">No violation found</p>", intact) +
+         group("<p class=\"bad\">Unsafe or unable to run</p>", broken) +
+         "<figcaption>A bar shows the mean healthy latency. The full search ends at the first "
+         "level that passes it.</figcaption></figure>\n";
 }
 
 LineChart served_operations_chart(const WorkloadReport& report) {

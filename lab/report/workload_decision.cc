@@ -2,9 +2,11 @@
 
 #include <algorithm>
 #include <cstdint>
+#include <numeric>
 #include <utility>
 
 #include "lab/report/formatted.h"
+#include "lab/report/workload_search.h"
 #include "node/config/terminal.h"
 
 namespace capstan::lab {
@@ -23,20 +25,13 @@ std::string share_text(std::uint64_t part, std::uint64_t whole) {
   return percent < 0.1 ? "under 0.1 %" : formatted("%.1f %%", percent);
 }
 
-std::vector<std::string> violated_by(const WorkloadFigures& column) {
-  std::vector<std::string> names;
-  for (const InvariantResult& one : column.requirements()) {
-    if (one.violations.operations > 0) names.push_back('"' + one.invariant.name + '"');
-  }
-  return names;
-}
-
+// A search reaches the operations that the measured runs lacked or always declined.
 bool runs_workload(const WorkloadFigures& column) {
   const auto serves = [](const CompletionCounts& counts) {
     return counts.total() == 0 || counts.of(Completion::kAcknowledged) > 0;
   };
-  return column.verdict == Verdict::kYes && column.unsupported.empty() && serves(column.writes) &&
-         serves(column.reads);
+  return column.verdict == Verdict::kYes && column.unsupported.empty() &&
+         (column.search || (serves(column.writes) && serves(column.reads)));
 }
 
 std::string costs_of(const WorkloadFigures& choice, const WorkloadFigures& fastest) {
@@ -52,74 +47,189 @@ std::string costs_of(const WorkloadFigures& choice, const WorkloadFigures& faste
                     std::to_string(choice.lost.operations) + " writes");
   std::string text = costs.empty() ? " It served every operation without a stale read."
                                    : " It " + node::listed(costs) + '.';
-  if (!violated_by(fastest).empty() && mean_latency_text(&fastest) != mean_latency_text(&choice)) {
+  if (!fastest.violated().empty() && mean_latency_text(&fastest) != mean_latency_text(&choice)) {
     text += ' ' + fastest.deployment.label() + " took " + mean_latency_text(&fastest) +
-            ", but violated " + node::listed(violated_by(fastest)) + '.';
+            ", but violated " + node::listed(fastest.violated()) + '.';
   }
   return text;
 }
 
+// Why a search without a counterexample is no evidence. It is empty if it is.
+std::string gap_in_search(const WorkloadReport& report, const WorkloadFigures& column) {
+  const Coverage& coverage = column.search->coverage;
+  if (2 * coverage.undecided > coverage.trials) return "most trials were undecided";
+  for (std::size_t i = 0; i < kRisks.size() && coverage.undecided > 0; ++i) {
+    const auto risk = static_cast<Risk>(i);
+    const bool applies = !report.workload.accepted.contains(risk) &&
+                         (risk != Risk::kDiskLoss || report.plan.nodes > 2);
+    if (applies && coverage.faults[i] == 0)
+      return "no trial with " + risk_phrase(risk) + " was decided";
+  }
+  std::vector<std::string> missing;
+  for (const OperationCoverage& op : coverage.operations) {
+    const auto measured = column.measured.find(op.type.name);
+    const bool can_write =
+        !op.type.is_query && measured != column.measured.end() && measured->second;
+    if (op.type.is_enabled && (can_write ? op.wrote : op.completed) == 0)
+      missing.push_back('"' + op.type.name + '"');
+  }
+  return missing.empty() ? "" : node::listed(missing) + " never ran to completion in the search";
+}
+
+std::string risk_advice(const WorkloadReport& report, const Decision& decision) {
+  std::vector<std::string> accepted;
+  accepted.reserve(report.workload.accepted.size());
+  for (const Risk risk : report.workload.accepted) accepted.push_back(risk_phrase(risk));
+  std::string text =
+      accepted.empty() ? "" : " The workload accepts the risk of " + node::listed(accepted) + '.';
+  for (const WorkloadFigures* column : decision.rejected) {
+    if (column->counterexample() == nullptr || !column->violated().empty()) continue;
+    for (const TrialStep& step : column->counterexample()->trial) {
+      const Risk risk = step.risk().value_or(Risk::kPartition);
+      if (risk < Risk::kClockOffset) continue;
+      return text + " The counterexample for " + column->deployment.label() + " needs " +
+             risk_phrase(risk) + "; --accept=" + std::string(kRisks[std::to_underlying(risk)]) +
+             " accepts that risk.";
+    }
+  }
+  return text;
+}
+
+std::string conditions_of(const WorkloadReport& report, const Decision& decision) {
+  const WorkloadFigures& choice = *decision.choice;
+  const Deployment& chosen = choice.deployment;
+  std::string text;
+  std::vector<std::string> ties;
+  for (const WorkloadFigures* tie : decision.ties) {
+    if (!chosen.is_weaker_than(tie->deployment)) ties.push_back(tie->deployment.label());
+  }
+  if (!ties.empty())
+    text += " The latency difference to " + node::listed(ties) + " is within the spread over " +
+            std::to_string(report.seeds()) + " seeds.";
+  if (chosen.model == DataModel::kCrdt) text += " The application must use the CRDT commands.";
+  if (chosen.uses_tokens()) text += " Its clients must pass their session tokens.";
+  if (chosen.mode() == Mode::kCp && report.plan.leader && !report.plan.links.regions.empty())
+    text += " The leader was in " + report.plan.links.region_of(*report.plan.leader) + '.';
+  if (chosen.level > ComparedLevel::kApQuorum && decision.keyspaces.size() > 1)
+    text += " Causal order holds only within one keyspace.";
+  for (const KeyspaceAdvice& keyspace : decision.keyspaces)
+    text += keyspace.note.empty() ? "" : ' ' + keyspace.note;
+  text += choice.search
+              ? risk_advice(report, decision)
+              : " No counterexample search ran, so a rare race or another fault can break it.";
+  if (choice.search && choice.search->coverage.trials < choice.search->default_trials)
+    text += " The search was shorter than its default of " +
+            std::to_string(choice.search->default_trials) + " trials, and is weaker evidence.";
+  if (const WorkloadFigures& cp = report.columns.front();
+      cp.deployment.level == ComparedLevel::kCp && cp.is_broken())
+    text += " Check the application for a bug, because CP " + rejection_reason(cp) + '.';
+  if (report.workload.faults.empty())
+    text += " The measured runs had no fault; --cut=n1 adds the cost of a partition.";
+  if (!choice.warnings.empty()) text += " Read the warnings before you rely on these figures.";
+  if (!chosen.names_level) return text + " --levels=all adds the levels between CP and AP.";
+  return text + (report.seeds() == 1 ? " One seed shows no spread; add --seeds=3." : "");
+}
+
+void explain_no_level(const WorkloadReport& report, const std::string& goal, Decision& decision) {
+  const WorkloadFigures& first = report.columns.front();
+  decision.text = "No level both acknowledged the workload's operations and " + goal + '.';
+  if (first.deployment.level != ComparedLevel::kCp) {
+    decision.text += " --levels=all adds the stronger levels.";
+  } else if (first.is_broken() && first.unsupported.empty()) {
+    decision.has_application_bug = true;
+    decision.text += " The application or its invariant has a bug, because even CP " +
+                     rejection_reason(first) + '.';
+    if (first.counterexample() != nullptr) decision.example = &first;
+  }
+  decision.text += risk_advice(report, decision);
+}
+
 }  // namespace
 
-Decision decide(const WorkloadReport& report) {
-  std::vector<const WorkloadFigures*> ranked;
-  for (const WorkloadFigures& column : report.columns) {
-    if (runs_workload(column)) ranked.push_back(&column);
+std::vector<std::size_t> cheapest_first(const WorkloadReport& report) {
+  const auto& columns = report.columns;
+  const auto cost = [&](std::size_t i) {
+    const Spread latency = latency_of(&columns[i]);
+    return latency.min >= 0 ? latency.mean : 0;  // a level that served nothing is rejected first
+  };
+  std::vector<std::size_t> left(columns.size()), order;
+  std::iota(left.begin(), left.end(), 0U);
+  std::ranges::stable_sort(left, std::greater(),
+                           [&](std::size_t i) { return columns[i].deployment.level; });
+  while (!left.empty()) {
+    const double limit = cost(std::ranges::min(left, {}, cost)) * 1.05 + 0.1;
+    std::size_t next = *std::ranges::find_if(left, [&](std::size_t i) { return cost(i) <= limit; });
+    const auto weaker = std::ranges::find_if(left, [&](std::size_t i) {
+      return columns[i].deployment.is_weaker_than(columns[next].deployment);
+    });
+    if (weaker != left.end()) next = *weaker;
+    order.push_back(next);
+    std::erase(left, next);
   }
+  return order;
+}
+
+std::string obstacle_to_answer(const WorkloadReport& report) {
   if (report.verdict() != Verdict::kYes)
-    return {.text = "These runs give no answer, because a check failed or was undecided."};
+    return "These runs give no answer, because a check failed or was undecided.";
   if (std::ranges::any_of(report.columns, &WorkloadFigures::has_unplanned_outage))
-    return {.text = "These runs give no answer, because many operations failed outside any fault."};
+    return "These runs give no answer, because many operations failed outside any fault.";
   if (report.columns.front().invariants.empty() &&
-      std::ranges::any_of(report.columns, &WorkloadFigures::lost_is_lower_bound)) {
-    return {.text =
-                "An answer needs an invariant, because not every lost write of these commands can "
-                "be counted."};
-  }
-  // At equal latency, a level without tokens is simpler to use.
-  std::ranges::stable_sort(ranked, {}, [](const WorkloadFigures* one) {
-    return std::pair(latency_of(one).mean, one->deployment.level == ComparedLevel::kApSession);
-  });
-  Decision decision;
-  std::vector<std::string> ties;
-  for (const WorkloadFigures* column : ranked) {
-    if (!violated_by(*column).empty()) continue;
-    if (decision.choice == nullptr) {
-      decision.choice = column;
-    } else if (report.seeds() > 1 && latency_of(column).overlaps(latency_of(decision.choice))) {
+      std::ranges::any_of(report.columns, &WorkloadFigures::lost_is_lower_bound))
+    return "An answer needs an invariant, because not every lost write of these commands can be "
+           "counted.";
+  return "";
+}
+
+Decision decide(const WorkloadReport& report) {
+  Decision decision{.text = obstacle_to_answer(report)};
+  if (!decision.text.empty()) return decision;
+  const std::vector<std::size_t> order = cheapest_first(report);
+  const WorkloadFigures* choice = nullptr;
+  for (const std::size_t index : order) {
+    const WorkloadFigures* column = &report.columns[index];
+    if (column->is_broken() || !runs_workload(*column)) {
+      if (choice != nullptr) continue;
+      decision.rejected.push_back(column);
+      if (decision.example == nullptr && column->counterexample() != nullptr &&
+          column->unsupported.empty())
+        decision.example = column;
+    } else if (choice == nullptr) {
+      choice = column;
+    } else if (report.seeds() > 1 && latency_of(column).overlaps(latency_of(choice))) {
       decision.ties.push_back(column);
-      ties.push_back(column->deployment.label());
     }
   }
   const std::string goal = report.columns.front().invariants.empty()
                                ? "lost no write in these runs"
                                : "kept every invariant in these runs";
-  if (decision.choice == nullptr)
-    return {.text = "No level both acknowledged the workload's operations and " + goal + '.'};
-  const Deployment& chosen = decision.choice->deployment;
-  decision.text = chosen.label() + " is the fastest level that " + goal +
-                  ", with a mean latency of " + mean_latency_text(decision.choice) + '.' +
-                  costs_of(*decision.choice, *ranked.front());
-  if (!ties.empty())
-    decision.text += " The latency difference to " + node::listed(ties) +
-                     " is within the spread over " + std::to_string(report.seeds()) + " seeds.";
-  if (chosen.model == DataModel::kCrdt)
-    decision.text += " The application must use the CRDT commands.";
-  if (chosen.level == ComparedLevel::kApSession)
-    decision.text += " Its clients must pass their session tokens.";
-  if (chosen.level > ComparedLevel::kApQuorum)
-    decision.text += " Causal order holds only within one keyspace.";
-  if (report.workload.faults.empty())
-    decision.text += " The runs had no fault. A partition (--cut=n1) can change the answer.";
-  if (!decision.choice->warnings.empty())
-    decision.text += " Read the warnings before you rely on these figures.";
-  if (!chosen.names_level) {
-    decision.text += " --levels=all adds the levels between CP and AP.";
-  } else if (report.seeds() == 1) {
-    decision.text += " One seed shows no spread; add --seeds=3.";
+  if (choice == nullptr) {
+    explain_no_level(report, goal, decision);
+    return decision;
   }
-  decision.commands = {"capstan serve " + chosen.flags(),
-                       "capstan keyspace create PREFIX " + chosen.flags()};
+  std::string trials;
+  if (choice->search) {
+    CAPSTAN_ASSERT(choice->search->is_complete);
+    decision.tested = choice;
+    if (const std::string gap = gap_in_search(report, *choice); !gap.empty()) {
+      decision.text =
+          "These runs give no answer, because " + gap + " at " + choice->deployment.label() + '.';
+      decision.ties.clear();
+      return decision;
+    }
+    const Coverage& coverage = choice->search->coverage;
+    trials = " and in " + std::to_string(coverage.trials - coverage.undecided) +
+             " trials that tried to break it";
+  }
+  decision.choice = choice;
+  decision.keyspaces = advise_keyspaces(report.workload, *choice);
+  decision.text = choice->deployment.label() + " is the fastest level that " + goal + trials +
+                  ". Its mean latency was " + mean_latency_text(choice) + '.' +
+                  costs_of(*choice, report.columns[order.front()]) +
+                  conditions_of(report, decision);
+  decision.commands = {"capstan serve " + choice->deployment.flags()};
+  for (const KeyspaceAdvice& keyspace : decision.keyspaces)
+    decision.commands.push_back(keyspace.command);
   return decision;
 }
 

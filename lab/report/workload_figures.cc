@@ -70,7 +70,11 @@ void count_operations(const WorkloadRun& run, WorkloadFigures& figures) {
     summary.unserved += op.served() ? 0 : 1;
     if (!op.served()) continue;
     figures.served_elsewhere += op.served_by != op.node ? 1 : 0;
-    all.push_back(op.end - op.start);
+    all.push_back(op.latency());
+    const std::vector<KeyAccess> accesses = key_accesses(op, run.history);
+    figures.prefixes.add(accesses, op.sends_eval);
+    figures.measured[op.name] |= std::ranges::any_of(
+        accesses, [](const KeyAccess& one) { return one.writes() && !one.failed; });
     if (is_healthy(op, run.faults)) healthy.push_back(all.back());
     figures.served.add(op.end);
   }
@@ -81,7 +85,8 @@ void measure_phases(const Workload& workload, const PlanOptions& plan, const Wor
                     WorkloadFigures& figures) {
   History acknowledged;
   for (const ExecutedOperation& op : run.operations) {
-    if (op.completion == Completion::kAcknowledged) acknowledged.push_back(op);
+    if (op.completion == Completion::kAcknowledged)
+      acknowledged.emplace_back(op).start = op.end - op.latency();
   }
   const HistoryFigures operations =
       history_figures(acknowledged, std::vector<bool>(acknowledged.size()), run.faults, plan.nodes);
@@ -166,7 +171,7 @@ void WorkloadFigures::add(const Workload& workload, const PlanOptions& plan,
       report(Verdict::kUnknown, "no operation was served");
     return;
   }
-  const Judged judged = judge_guarantee(deployment.level, run.history);
+  const Judged judged = judge_guarantee(deployment.level, run.history, {}, deployment.staleness);
   guarantee = combine_verdicts(guarantee, judged.verdict);
   report(judged.verdict, guarantee_name(deployment.level) + ": " +
                              std::string(to_text(judged.verdict)) + '\n' + judged.evidence());
@@ -174,7 +179,15 @@ void WorkloadFigures::add(const Workload& workload, const PlanOptions& plan,
 
 std::vector<InvariantResult> WorkloadFigures::requirements() const {
   if (!invariants.empty()) return invariants;
-  return {{.invariant = {"no lost write", InvariantRule::kNoLostUpdate}, .violations = lost}};
+  return {{.invariant = default_invariant(), .violations = lost}};
+}
+
+std::vector<std::string> WorkloadFigures::violated() const {
+  std::vector<std::string> names;
+  for (const InvariantResult& one : requirements()) {
+    if (one.violations.operations > 0) names.push_back('"' + one.invariant.name + '"');
+  }
+  return names;
 }
 
 bool WorkloadFigures::shows_fault() const {

@@ -3,6 +3,8 @@
 
 #include <array>
 #include <cstdint>
+#include <map>
+#include <optional>
 #include <string>
 #include <vector>
 
@@ -10,6 +12,7 @@
 #include "lab/report/spread.h"
 #include "lab/run/outcome_counts.h"
 #include "lab/run/workload_record.h"
+#include "lab/search/search.h"
 
 namespace capstan::lab {
 
@@ -50,6 +53,9 @@ struct WorkloadFigures {
   std::vector<std::string> warnings = {};
   std::string unsupported = {};
   bool has_unplanned_outage = false;  // see outage_warning()
+  KeyPrefixes prefixes = {};
+  std::map<std::string, bool> measured = {};  // the names of the served operations; true: one wrote
+  std::optional<SearchResult> search = {};
 
   void add(const Workload& workload, const PlanOptions& plan, const WorkloadRun& run);
 
@@ -57,6 +63,14 @@ struct WorkloadFigures {
   std::uint64_t attempted() const { return writes.total() + reads.total(); }
   // The invariants, or "no lost write" if the workload has none.
   std::vector<InvariantResult> requirements() const;
+  std::vector<std::string> violated() const;  // their quoted names, in the measured runs
+  const Counterexample* counterexample() const {
+    return search && search->counterexample ? &*search->counterexample : nullptr;
+  }
+  // By the measured runs or by the search.
+  bool is_broken() const {
+    return !unsupported.empty() || !violated().empty() || counterexample() != nullptr;
+  }
   // False if the load may not have been affected by its faults.
   bool shows_fault() const;
 };
@@ -66,6 +80,7 @@ struct WorkloadReport {
   PlanOptions plan = {};
   std::string machine = {};
   std::vector<WorkloadFigures> columns = {};  // in the order of deployments_of()
+  std::string replay_command = {};            // without --levels and --replay
 
   Verdict verdict() const;
   std::size_t seeds() const { return columns.front().runs.size(); }

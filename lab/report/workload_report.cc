@@ -2,6 +2,8 @@
 
 #include <algorithm>
 #include <set>
+#include <span>
+#include <utility>
 
 #include "core/util/version.h"
 #include "lab/report/figure_table.h"
@@ -9,7 +11,9 @@
 #include "lab/report/markup.h"
 #include "lab/report/workload_charts.h"
 #include "lab/report/workload_decision.h"
+#include "lab/report/workload_search.h"
 #include "node/config/addresses.h"
+#include "node/config/options.h"
 #include "node/config/terminal.h"
 
 namespace capstan::lab {
@@ -24,20 +28,61 @@ DeploymentTable deployment_table(const WorkloadReport& report) {
   return table;
 }
 
-// With more than three deployments, each word of their names gets its own line.
-std::string deployment_text(const ReportTable& table) {
-  if (table.columns.size() <= 4) return plain_table(table);
-  std::vector<std::vector<std::string>> rows;
-  std::set<std::size_t> right;
-  for (std::size_t i = 1; i < table.columns.size(); ++i) {
-    right.insert(i);
-    for (std::size_t line = 0; const std::string& word : node::split(table.columns[i], ' ')) {
-      if (line == rows.size()) rows.emplace_back(table.columns.size());
-      rows[line++][i] = word;
+// "AP session LWW" and "AP local LWW" give "AP session, local LWW".
+std::string joined_label(std::string label, const std::string& other) {
+  const std::string model = other.substr(std::min(other.rfind(' '), other.size()));
+  if (label.size() <= 3 || other.size() <= 3 || label[0] != other[0]) return label + ", " + other;
+  if (label.ends_with(model)) label.resize(label.size() - model.size());
+  return label + ',' + other.substr(2);
+}
+
+// Merges the lines of the levels whose cells are identical. The first cell is the label.
+std::vector<node::TableRow> merge_identical(const WorkloadReport& report,
+                                            const std::vector<node::TableRow>& lines) {
+  std::vector<node::TableRow> merged;
+  std::vector<std::pair<DataModel, node::TableRow>> seen;
+  for (std::size_t i = 0; i < lines.size(); ++i) {
+    const std::pair cells(report.columns[i].deployment.model,
+                          node::TableRow(lines[i].begin() + 1, lines[i].end()));
+    const auto at = static_cast<std::size_t>(std::ranges::find(seen, cells) - seen.begin());
+    if (at < seen.size()) {
+      merged[at][0] = joined_label(merged[at][0], lines[i][0]);
+    } else {
+      seen.push_back(cells);
+      merged.push_back(lines[i]);
     }
   }
-  rows.insert(rows.end(), table.rows.begin(), table.rows.end());
-  return node::aligned(rows, right);
+  return merged;
+}
+
+// With more than three deployments, each word of their names gets its own line, and the table is
+// split to fit a terminal.
+std::string deployment_text(const ReportTable& table) {
+  constexpr std::size_t kColumnsMax = 7;
+  const std::size_t count = table.columns.size() - 1;
+  if (count <= 3) return plain_table(table);
+  const std::size_t width = count <= kColumnsMax ? count : (count + 1) / 2;
+  std::string text;
+  for (std::size_t skipped = 0; skipped < count; skipped += width) {
+    const std::size_t shown = std::min(width, count - skipped);
+    std::vector<node::TableRow> rows;
+    std::set<std::size_t> right;
+    for (std::size_t i = 1; i <= shown; ++i) {
+      right.insert(i);
+      for (std::size_t line = 0;
+           const std::string& word : node::split(table.columns[skipped + i], ' ')) {
+        if (line == rows.size()) rows.emplace_back(shown + 1);
+        rows[line++][i] = word;
+      }
+    }
+    for (const node::TableRow& row : table.rows) {
+      rows.push_back({row[0]});
+      for (std::size_t i = 1; i <= shown && row.size() > 1; ++i)
+        rows.back().push_back(row[skipped + i]);
+    }
+    text += (skipped > 0 ? "\n" : "") + node::aligned(rows, right);
+  }
+  return text;
 }
 
 void add_outcome_rows(const WorkloadReport& report, DeploymentTable& table) {
@@ -103,10 +148,11 @@ ReportTable spread_table(const WorkloadReport& report) {
   ReportTable table{.caption = report.seeds() == 1 ? ""
                                                    : "Per run: the range over " +
                                                          std::to_string(report.seeds()) + " seeds",
-                    .columns = {"Level", "violations", "unserved", "stale reads", "lost writes",
-                                "retries", "mean ms"}};
+                    .columns = {"Level", "unsafe", "violations", "unserved", "stale reads",
+                                "lost writes", "retries", "mean ms"},
+                    .text_columns = 2};
   for (const WorkloadFigures& column : report.columns) {
-    table.rows.push_back({column.deployment.label()});
+    table.rows.push_back({column.deployment.label(), column.is_broken() ? "yes" : ""});
     for (const auto figure :
          {&RunSummary::violations, &RunSummary::unserved, &RunSummary::stale_reads,
           &RunSummary::lost_writes, &RunSummary::retries, &RunSummary::latency_ms}) {
@@ -117,6 +163,7 @@ ReportTable spread_table(const WorkloadReport& report) {
       table.rows.back().push_back(is_absent ? "-" : spread.range(digits));
     }
   }
+  table.rows = merge_identical(report, table.rows);
   return table;
 }
 
@@ -126,13 +173,14 @@ ReportTable guarantee_table(const WorkloadReport& report) {
     table.rows.push_back(
         {f.deployment.label(), guarantee_name(f.deployment.level), verdict_word(f.guarantee)});
   }
+  table.rows = merge_identical(report, table.rows);
   return table;
 }
 
 std::string client_assumptions(const WorkloadReport& report) {
   const ClientPolicy& client = report.workload.client;
   std::string text =
-      std::array{"A client uses its nearest node, and fails over to the next one.",
+      std::array{"A client uses its nearest node, and fails over to the next nearest.",
                  "A client uses only its nearest node.",
                  "A client sends each operation to a random node, and fails over to the next one."}
           [std::to_underlying(client.routing)];
@@ -187,9 +235,14 @@ std::string deployment_summary(const WorkloadFigures& f) {
 
 std::vector<std::string> report_warnings(const WorkloadReport& report) {
   std::vector<std::string> lines;
+  std::set<std::string> refusals;
   for (const WorkloadFigures& f : report.columns) {
-    if (!f.unsupported.empty())
+    if (!f.unsupported.empty() && refusals.insert(f.unsupported).second)
       lines.push_back(f.deployment.label() + " cannot run " + f.unsupported);
+    if (f.search && f.search->is_complete && !f.violated().empty())
+      lines.push_back("The search missed a violation that the measured runs found at " +
+                      f.deployment.label() +
+                      ". It can miss one at other levels too; raise --trials.");
     lines.insert(lines.end(), f.warnings.begin(), f.warnings.end());
   }
   return lines;
@@ -208,6 +261,49 @@ std::string violations_html(const WorkloadReport& report) {
     }
   }
   return html;
+}
+
+std::string search_text(const WorkloadReport& report, const Decision& decision) {
+  std::string text;
+  std::vector<node::TableRow> rows;
+  rows.reserve(decision.rejected.size());
+  for (const WorkloadFigures* f : decision.rejected)
+    rows.push_back({"  " + f->deployment.label(), rejection_reason(*f)});
+  if (!rows.empty())
+    text += (decision.choice != nullptr ? "Cheaper levels\n" : "Rejected levels\n") +
+            node::aligned(rows, {}) + '\n';
+  if (decision.example != nullptr) text += counterexample_text(report, *decision.example) + '\n';
+  if (decision.tested == nullptr) return text;
+  rows.clear();
+  for (node::TableRow& row : tested_rows(report, *decision.tested)) {
+    for (const std::string& line : node::wrap_words(row[1], 62))
+      rows.push_back({"  " + std::exchange(row[0], ""), line});
+  }
+  text +=
+      "Tested at " + decision.tested->deployment.label() + '\n' + node::aligned(rows, {}) + '\n';
+  const ReportTable races = race_table(decision.tested->search->coverage);
+  return races.rows.empty() ? text : text + plain_table(races) + '\n';
+}
+
+std::string counterexamples_html(const WorkloadReport& report, const Decision& decision) {
+  std::string html;
+  for (const std::size_t index : cheapest_first(report)) {
+    const WorkloadFigures& f = report.columns[index];
+    if (f.counterexample() == nullptr) continue;
+    html += std::string(&f == decision.example ? "<details open>" : "<details>") + "<summary>" +
+            escaped(f.deployment.label() + ' ' + rejection_reason(f)) + "</summary>" +
+            counterexample_html(report, f) + "</details>\n";
+  }
+  return html;
+}
+
+std::string tested_html(const WorkloadReport& report, const WorkloadFigures* tested) {
+  if (tested == nullptr) return "";
+  const ReportTable races = race_table(tested->search->coverage);
+  return report_table({.columns = {"Level", tested->deployment.label()},
+                       .rows = tested_rows(report, *tested),
+                       .text_columns = 2}) +
+         (races.rows.empty() ? "" : report_table(races));
 }
 
 std::vector<Headline> workload_headlines(const WorkloadReport& report) {
@@ -239,9 +335,15 @@ std::string links_text(const LinkLatency& links) {
 
 std::vector<std::string> workload_setup(const Workload& workload, const PlanOptions& plan) {
   std::vector<std::string> lines{std::to_string(plan.nodes) + " nodes, " +
+                                 std::to_string(workload.users_on(plan)) + " users, " +
                                  std::to_string(*workload.rate) + " operations/s per node for " +
                                  flag_duration(plan.load_end)};
   if (plan.links.longest() > 0) lines.push_back(links_text(plan.links));
+  if (plan.leader) {
+    const std::string region = plan.links.region_of(*plan.leader);
+    lines.push_back("CP leader " + node_name(*plan.leader) +
+                    (region.empty() ? "" : " in " + region));
+  }
   for (const TimedFault& fault : workload.faults)
     lines.push_back(timed_fault_text(fault, plan) + " from " + seconds_text(fault.at) + " to " +
                     seconds_text(fault.until));
@@ -253,9 +355,10 @@ std::string workload_text(const WorkloadReport& report) {
   const Decision decision = decide(report);
   std::string text = plain_paragraph(decision.text) + '\n';
   if (decision.choice != nullptr)
-    text += "  " + decision.commands[0] + "\n  " + decision.commands[1] + "\n\n";
+    text += "  " + node::separated_by("\n  ", decision.commands) + "\n\n";
+  text += search_text(report, decision);
   if (report.seeds() > 1)
-    text += plain_table(spread_table(report)) + '\n' + totals_caption(report) + '\n';
+    text += plain_table(spread_table(report), 0) + '\n' + totals_caption(report) + '\n';
   DeploymentTable table = deployment_table(report);
   add_outcome_rows(report, table);
   add_latency_rows(report, table);
@@ -291,16 +394,15 @@ std::string workload_html(const WorkloadReport& report) {
     page.subtitle += (page.subtitle.empty() ? "" : "; ") + line;
   page.subtitle += "; " + report.machine;
   if (decision.choice != nullptr)
-    page.lead_html = "<pre class=\"card\">" +
-                     escaped("# A new cluster\n" + decision.commands[0] +
-                             "\n# A running cluster\n" + decision.commands[1]) +
-                     "</pre>\n";
-  page.lead_html += chart_figure(latency_and_anomalies_chart(report));
-  if (report.seeds() == 1 && report.columns.size() <= 3) {
-    page.headlines = workload_headlines(report);
-  } else {
-    page.lead_html += report_table(spread_table(report));
-  }
+    page.lead_html =
+        "<pre class=\"card\">" +
+        escaped("# A new cluster\n" + decision.commands[0] + "\n# A running cluster\n" +
+                node::separated_by("\n", std::span(decision.commands).subspan(1))) +
+        "</pre>\n";
+  page.lead_html += levels_figure(report, decision);
+  const bool has_headlines = report.seeds() == 1 && report.columns.size() <= 3;
+  if (has_headlines) page.headlines = workload_headlines(report);
+  const std::string spread = has_headlines ? "" : report_table(spread_table(report));
   std::string summaries;
   for (const WorkloadFigures& f : report.columns) {
     summaries += report_note(deployment_summary(f));
@@ -310,8 +412,10 @@ std::string workload_html(const WorkloadReport& report) {
   add_outcome_rows(report, outcomes);
   add_latency_rows(report, latency);
   const WorkloadFigures* weakest = weakest_column(report);
-  page.sections = {{"Violations", violations_html(report)},
-                   {"Outcomes", chart_figure(served_operations_chart(report)) +
+  page.sections = {{"Counterexamples", counterexamples_html(report, decision)},
+                   {"Tested", tested_html(report, decision.tested)},
+                   {"Violations", violations_html(report)},
+                   {"Outcomes", spread + chart_figure(served_operations_chart(report)) +
                                     report_note(report.seeds() > 1 ? totals_caption(report) : "") +
                                     report_table(outcomes.table()) + summaries},
                    {"Latency", report_table(latency.table())},

@@ -6,6 +6,7 @@
 
 #include "lab/report/report_page.h"
 #include "lab/report/workload_figures.h"
+#include "lab/report/workload_search.h"
 
 namespace capstan::lab {
 
@@ -14,6 +15,14 @@ std::vector<std::string> workload_setup(const Workload& workload, const PlanOpti
 std::string workload_text(const WorkloadReport& report);
 std::string workload_json(const WorkloadReport& report);
 std::string workload_html(const WorkloadReport& report);
+
+// One trial at one level.
+struct ReplayedTrial {
+  Deployment deployment = {};
+  TrialRecord result = {};
+  std::vector<StoryStep> story = {};
+};
+std::string replayed_trials_json(const std::vector<ReplayedTrial>& trials);
 
 // One JSON object per operation, then one per key of the final state.
 std::string operations_jsonl(const WorkloadRun& run);

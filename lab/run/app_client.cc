@@ -39,15 +39,14 @@ AppClient::AppClient(Nodes& nodes, const ClientPolicy& policy, const PlanOptions
       timeout_(policy.timeout_on(plan.links)),
       ask_(nodes.asker()),
       rng_(plan.seed + 1),
-      routing_(policy, plan.nodes),
+      routing_(policy, plan),
       origin_(nodes.now() + 2 * kLoadDurationMax),
-      idle_users_(plan.nodes),
       connections_(plan.nodes),
       sessions_(plan.nodes) {}
 
-void AppClient::start(Micros origin, const FaultTimeline* faults) {
+void AppClient::start(Micros origin, AppRouting::Separation separates) {
   origin_ = origin;
-  routing_.follow(faults);
+  routing_.follow(std::move(separates));
 }
 
 void AppClient::advance() {
@@ -88,14 +87,29 @@ ClientRequest AppClient::request_for(TxnRequest txn, Consistency levels, std::st
 }
 
 void AppClient::begin(ExecutedOperation op, const Program& program) {
+  op.start = now();
+  const std::uint32_t user = op.client;
+  if (!std::exchange(users_[user].is_busy, true)) return launch(std::move(op), program);
+  queued_.emplace(user, std::pair(std::move(op), program));
+}
+
+void AppClient::begin_for_idle_user(ExecutedOperation op, const Program& program) {
+  idle_users_.resize(plan_.nodes);
   std::vector<std::uint32_t>& idle = idle_users_[op.node];
-  if (idle.empty()) {
-    idle.push_back(static_cast<std::uint32_t>(users_.size()));
-    users_.emplace_back();
-  }
+  if (idle.empty()) idle.push_back(static_cast<std::uint32_t>(users_.size()));
   op.client = idle.back();
   idle.pop_back();
-  op.start = now();
+  begin(std::move(op), program);
+}
+
+void AppClient::sleep(ExecutedOperation& op, Micros time, std::function<void()> then) {
+  after(std::max<Micros>(time, 1), [this, &op, since = now(), then = std::move(then)] {
+    op.slept += now() - since;
+    then();
+  });
+}
+
+void AppClient::launch(ExecutedOperation op, const Program& program) {
   op.served_by = routing_.first(op.node, rng_);
   ExecutedOperation& stored = run_.operations.emplace_back(std::move(op));
   calls_.emplace(&stored, Call{stored, program});
@@ -108,7 +122,7 @@ void AppClient::send(ExecutedOperation& op, TxnRequest txn, Continuation then, b
   call.txn = std::move(txn);
   call.then = std::move(then);
   call.for_update = for_update && nodes_.mode() == Mode::kCp;
-  transmit(call);
+  after(op.requests.empty() ? 0 : op.pause, [this, &call] { transmit(call); });
 }
 
 // Without a token, the guarantees of a session end with its connection.
@@ -163,6 +177,8 @@ void AppClient::transmit(Call& call) {
   const std::uint32_t node = op.served_by = routing_.reachable_from(op.node, op.served_by);
   ClientRequest request = request_for(
       call.txn, (call.for_update ? Deployment() : run_.deployment).consistency(), user.token);
+  if (run_.deployment.uses_tokens() && request.after.empty())
+    request.after = "0";  // asks for a token
   const bool writes = is_write(request.body);
   if (writes) std::get<TxnRequest>(request.body).compare = call.conditions;
   const auto entries =
@@ -179,8 +195,7 @@ void AppClient::on_reply(Call& call, ClientReply& reply, bool writes) {
   call.op.reason = reply.reason;
   if (!reply.acknowledged()) return on_failure(call, reply, writes);
   ++progress_.replies;
-  if (run_.deployment.level == ComparedLevel::kApSession)
-    users_[call.op.client].token = reply.details->token;
+  if (run_.deployment.uses_tokens()) users_[call.op.client].token = reply.details->token;
   if (!reply.details->txn.succeeded) return retry(call, Completion::kConflict);
   const DataError* error = sole_error(reply);
   if (error != nullptr && error->text.starts_with("TRYAGAIN"))
@@ -226,7 +241,7 @@ void AppClient::retry(Call& call, Completion otherwise) {
   ExecutedOperation& op = call.op;
   const Micros longest = 10 * kMillisecond << std::min(op.retries, 5U);
   const Micros backoff = rng_.between(longest / 2, longest);
-  if (now() + backoff > op.start + deadline_) return finish(op, otherwise);
+  if (now() + backoff > op.start - op.queued + op.slept + deadline_) return finish(op, otherwise);
   ++op.retries;
   if (otherwise != Completion::kConflict) return after(backoff, [this, &call] { transmit(call); });
   CAPSTAN_ASSERT(!call.written);
@@ -244,7 +259,17 @@ void AppClient::finish(ExecutedOperation& op, Completion completion) {
   if (written && !op.served()) op.completion = Completion::kUnknown;
   op.outcome = op.completion == Completion::kUnknown ? Outcome::kUnknown : Outcome::kFailed;
   if (op.served()) op.outcome = written.value_or(Outcome::kOk);
-  idle_users_[op.node].push_back(op.client);
+  if (!idle_users_.empty()) idle_users_[op.node].push_back(op.client);
+  if (queued_.contains(op.client)) {
+    after(1, [this, user = op.client] {
+      auto [next, program] = std::move(queued_.extract(queued_.lower_bound(user)).mapped());
+      next.queued = now() - next.start;
+      next.start += next.queued;
+      launch(std::move(next), program);
+    });
+  } else {
+    users_[op.client].is_busy = false;
+  }
   if (on_finish) on_finish(op);
 }
 
@@ -278,7 +303,9 @@ void AppClient::maintain(std::uint32_t node, TxnRequest txn, Continuation then) 
 
 void AppClient::forget_set_up() {
   CAPSTAN_ASSERT(idle() && users_.empty());
+  auto abbreviate = std::move(recorder_.abbreviate);
   recorder_ = {};
+  recorder_.abbreviate = std::move(abbreviate);
   sessions_ = 0;
 }
 

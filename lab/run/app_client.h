@@ -8,11 +8,11 @@
 #pragma once
 
 #include <cstdint>
-#include <deque>
 #include <functional>
 #include <map>
 #include <optional>
 #include <string>
+#include <utility>
 #include <vector>
 
 #include "lab/run/app_routing.h"
@@ -31,14 +31,24 @@ class AppClient {
   // The arguments outlive the client, which fills `run`.
   AppClient(Nodes& nodes, const ClientPolicy& policy, const PlanOptions& plan, WorkloadRun& run);
 
-  void start(Micros origin, const FaultTimeline* faults);  // see AppRouting::follow()
-  void advance();                                          // call every millisecond
-  std::size_t open() const { return calls_.size() + maintenance_; }
+  void start(Micros origin, AppRouting::Separation separates);  // see AppRouting::follow()
+  void advance();                                               // call every millisecond
+  std::size_t open() const { return calls_.size() + queued_.size() + maintenance_; }
   bool idle() const { return open() == 0; }
   Micros now() const { return nodes_.now() - origin_; }
+  Micros cluster_time() const { return nodes_.now(); }
 
   // Runs `program`, and again after each conflict. It continues with send() and ends with finish().
+  // The user is `op.client`. If that user is busy, the operation waits while its deadline runs.
   void begin(ExecutedOperation op, const Program& program);
+  // As begin(), for any idle user at `op.node` or a new one. A client uses only one of the two.
+  void begin_for_idle_user(ExecutedOperation op, const Program& program);
+  bool is_busy(std::uint32_t user) const {
+    return users_.contains(user) && users_.at(user).is_busy;
+  }
+  // The time does not count towards the deadline.
+  void sleep(ExecutedOperation& op, Micros time, std::function<void()> then);
+  void reset_routing(std::uint32_t home) { routing_.return_home(home); }
   // Calls `then` with the result, or finishes the operation as unserved. In CP mode, the next write
   // after a read `for_update` applies only if the keys that were read have not changed.
   void send(ExecutedOperation& op, TxnRequest txn, Continuation then, bool for_update = false);
@@ -64,6 +74,7 @@ class AppClient {
     std::string token = {};
     std::uint32_t session = 0, node = 0;  // its client in the history; 0: none
     std::uint64_t connection = 0;
+    bool is_busy = false;
   };
   struct Call {
     ExecutedOperation& op;
@@ -75,6 +86,7 @@ class AppClient {
     bool for_update = false;
   };
 
+  void launch(ExecutedOperation op, const Program& program);
   void round_trip(const ExecutedOperation& op, ClientRequest request, ReplyHandler then);
   void transmit(Call& call);
   void on_reply(Call& call, ClientReply& reply, bool writes);
@@ -95,8 +107,9 @@ class AppClient {
   HistoryRecorder recorder_;
   Micros origin_, next_check_ = 0;
   std::map<const ExecutedOperation*, Call> calls_;
-  std::deque<User> users_;
-  std::vector<std::vector<std::uint32_t>> idle_users_;  // by home
+  std::map<std::uint32_t, User> users_;
+  std::multimap<std::uint32_t, std::pair<ExecutedOperation, Program>> queued_;  // by user
+  std::vector<std::vector<std::uint32_t>> idle_users_;  // by home; only for begin_for_idle_user()
   std::vector<std::uint64_t> connections_;              // by node: how often it did not answer
   std::uint32_t sessions_;
   std::size_t maintenance_ = 0;
@@ -110,8 +123,15 @@ class Application {
   virtual ~Application() = default;
   // Each has ended when the client is idle.
   virtual void set_up() = 0;
-  virtual void begin(const PlannedOperation& due) = 0;  // a mix or a script uses only its node
+  virtual void begin(const PlannedOperation& due) = 0;
   virtual void inspect() {}
+};
+
+// A mix or a script. It uses only the node and the user of a planned operation.
+class DeclaredApplication : public Application {
+ public:
+  virtual std::vector<OperationType> types() = 0;
+  virtual void begin_chosen(const ChosenOperation& chosen) = 0;
 };
 
 }  // namespace capstan::lab

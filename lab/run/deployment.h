@@ -20,10 +20,18 @@ enum class DataModel : std::uint8_t { kNative, kLww, kCrdt };
 struct Deployment {
   ComparedLevel level = ComparedLevel::kCp;
   DataModel model = DataModel::kNative;
-  bool names_level = false;  // false: "AP" stands for the level local
+  bool names_level = false;              // false: "AP" stands for the level local
+  Micros staleness = kDefaultStaleness;  // the bound of a bounded level
 
   Mode mode() const { return level < ComparedLevel::kApQuorum ? Mode::kCp : Mode::kAp; }
   Consistency consistency() const;
+  bool uses_tokens() const { return consistency().read == ConsistencyLevel::kSession; }
+  bool is_bounded() const { return consistency().read == ConsistencyLevel::kBounded; }
+  // Whether `other` is the same application at a level of the same mode that does more work.
+  bool is_weaker_than(const Deployment& other) const;
+  // The level of its history file, which cannot state a bound.
+  ComparedLevel recorded_level() const;
+  std::string name() const;   // "ap-quorum-lww", as in --levels
   std::string label() const;  // "AP quorum LWW"
   std::string key() const;    // "ap_quorum_lww"; the level local has "ap_lww"
   std::string flags() const;  // "--mode=ap --consistency=quorum"

@@ -4,8 +4,20 @@
 #include <utility>
 
 #include "core/util/check.h"
+#include "node/config/addresses.h"
+#include "node/config/terminal.h"
 
 namespace capstan::lab {
+namespace {
+
+// A rebuilt node does not know the name of its old disk, and prints its ID in a version vector.
+std::string without_names(const std::string& vector) {
+  return node::separated_by(" ", node::split(vector, ' '), [](const std::string& entry) {
+    return entry.substr(entry.find(':') + 1);
+  });
+}
+
+}  // namespace
 
 ExperimentDriver::ExperimentDriver(Nodes& nodes, ExperimentLoad& load, const PlanOptions& plan,
                                    const std::vector<TimedFault>& faults)
@@ -125,7 +137,7 @@ void ExperimentDriver::ask_converged(const std::function<void(bool)>& done) {
       });
     } else {
       nodes_.status(node, [answer, node](const Result<StatusResult>& status) {
-        answer(node, status ? status->vector_text + ' ' + status->digest_text : "");
+        answer(node, status ? without_names(status->vector_text) + ' ' + status->digest_text : "");
       });
     }
   }

@@ -6,6 +6,7 @@
 #include "core/api/key_range.h"
 #include "core/util/overloaded.h"
 #include "datatypes/data_command.h"
+#include "datatypes/script_call.h"
 
 namespace capstan::lab {
 namespace {
@@ -29,6 +30,13 @@ class Under {
   void operator()(DeleteRangeRequest& r) const { (*this)(r.range); }
   void operator()(PutRequest& r) const { r.key.insert(0, prefix_); }
   void operator()(DataRequest& r) const {
+    if (is_script(*command_of(r))) {  // its input repeats the keys
+      ScriptCall call = ScriptCall::of(r).value();
+      std::vector<std::string> keys(call.keys.begin(), call.keys.end());
+      for (std::string& key : keys) key.insert(0, key.empty() ? "" : prefix_);
+      call.keys.assign(keys.begin(), keys.end());
+      r.args[ScriptCall::kFirstKey - 1] = call.request().args[ScriptCall::kFirstKey - 1];
+    }
     command_of(r)->each_key(r.args, [this](std::string& key) { key.insert(0, prefix_); });
   }
   void operator()(TxnRequest& r) const {

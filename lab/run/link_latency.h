@@ -4,7 +4,10 @@
 
 #include <algorithm>
 #include <cstdint>
+#include <numeric>
 #include <string>
+#include <tuple>
+#include <utility>
 #include <vector>
 
 #include "core/util/limits.h"
@@ -28,6 +31,25 @@ struct LinkLatency {
   Micros between(std::uint32_t a, std::uint32_t b) const {
     if (a == b) return 0;
     return regions.empty() ? rtt : matrix[a % regions.size()][b % regions.size()];
+  }
+  // All nodes by their distance from `home`, which is first. Region names decide a tie.
+  std::vector<std::uint32_t> nearest_to(std::uint32_t home, std::uint32_t nodes) const {
+    std::vector<std::uint32_t> order(nodes);
+    std::iota(order.begin(), order.end(), 0U);
+    std::ranges::sort(order, {}, [&](std::uint32_t node) {
+      return std::tuple(node != home, between(home, node), region_of(node),
+                        (node + nodes - home) % nodes);
+    });
+    return order;
+  }
+  // The leader that gives the lowest mean latency of a CP write. Region names decide a tie.
+  std::uint32_t best_leader(std::uint32_t nodes) const {
+    const auto cost = [&](std::uint32_t leader) {
+      Micros sum = nodes * between(leader, nearest_to(leader, nodes)[nodes / 2]);
+      for (std::uint32_t node = 0; node < nodes; ++node) sum += between(leader, node);
+      return std::pair(sum, region_of(leader));
+    };
+    return std::ranges::min(nearest_to(0, nodes), {}, cost);
   }
   Micros longest() const {
     Micros most = rtt;

@@ -128,6 +128,7 @@ struct PlannedOperation {
   OpKind kind = OpKind::kGet;
   std::string key;
   std::string value{};  // put, insert: unique in the plan
+  std::uint32_t user = 0;  // of a mix or a script
   friend bool operator==(const PlannedOperation&, const PlannedOperation&) = default;
 };
 

@@ -1,15 +1,21 @@
 #include "lab/run/script_application.h"
 
 #include <algorithm>
+#include <chrono>
 #include <cstdint>
+#include <map>
+#include <optional>
 #include <set>
 #include <string>
 #include <string_view>
 #include <utility>
+#include <vector>
 
 #include "core/util/hash.h"
+#include "datatypes/script_call.h"
 #include "lab/run/script_commands.h"
 #include "lab/run/script_runtime.h"
+#include "sim/virtual_time.h"
 
 namespace capstan::lab {
 namespace {
@@ -20,28 +26,34 @@ std::string recorded_form(std::string_view value) {
   return is_plain ? std::string(value) : '#' + id_text(static_cast<std::int64_t>(xxh3(value)));
 }
 
-class ScriptApplication final : public Application {
+class ScriptApplication final : public DeclaredApplication {
  public:
   ScriptApplication(const Workload& workload, const PlanOptions& plan, AppClient& client,
                     WorkloadRun& run)
-      : client_(client), run_(run), rng_(plan.seed) {
+      : plan_(plan), client_(client), run_(run), rng_(plan.seed) {
     client.recorder().abbreviate = recorded_form;
-    client.on_finish = [this](const ExecutedOperation& op) { check(script_.finish(op)); };
-    check(script_.load(workload.script, workload.script_path,
-                       {plan.seed, plan.nodes, run.deployment}));
+    client.on_finish = [this](ExecutedOperation& op) {
+      if (const auto open = unanswered_.extract(&op)) transcribe(op, open.mapped()->transcript({}));
+      check(script_.finish(op));
+    };
+    if (!check(script_.load(workload.script, workload.script_path,
+                            {plan.seed, plan.nodes, run.deployment})))
+      return;
+    if (auto types = script_.types(); check(types)) types_ = *std::move(types);
   }
 
   void set_up() override { proceed({}, script_.start_setup()); }
 
   void begin(const PlannedOperation& due) override {
-    ExecutedOperation next;
-    next.node = due.node;
-    next.planned.serial = run_.operations.size() + 1;
-    if (!check(script_.choose(next))) return;
-    client_.begin(std::move(next), [this](ExecutedOperation& op) {
-      op.transcript.clear();
-      proceed({&op}, script_.start(op));
-    });
+    const Result<std::uint32_t> type = script_.choose(++arrivals_);
+    if (check(type)) start({*type, due.user, due.node}, false);
+  }
+
+  std::vector<OperationType> types() override { return types_; }
+
+  void begin_chosen(const ChosenOperation& chosen) override {
+    ++arrivals_;
+    start(chosen, true);
   }
 
   void inspect() override {
@@ -60,14 +72,44 @@ class ScriptApplication final : public Application {
     int requests = 0;
   };
 
-  bool check(const auto& result) {
+  template <class Value>
+  bool check(const Result<Value>& result) {
     if (!result) client_.abort({.message = result.error().context, .is_usage_error = true});
     return !client_.progress().failure;
   }
 
+  void start(const ChosenOperation& chosen, bool sets_draws) {
+    ExecutedOperation next{{.client = chosen.user, .node = chosen.node}};
+    next.pause = chosen.pause;
+    next.name = types_.at(chosen.type).name;
+    next.kind = types_[chosen.type].is_query ? OpKind::kQuery : OpKind::kUpdate;
+    client_.begin(std::move(next), [this, chosen, sets_draws,
+                                    arrival = arrivals_](ExecutedOperation& op) {
+      if (op.planned.serial == 0) op.planned.serial = run_.operations.size();
+      op.transcript.clear();
+      unanswered_.erase(&op);
+      proceed({&op}, script_.start(op, {chosen.type, arrival, sets_draws ? &chosen.draws : nullptr},
+                                   client_.now()));
+    });
+  }
+
+  static void transcribe(ExecutedOperation& op, const std::string& text) {
+    if (op.transcript.size() < 600) op.transcript += (op.transcript.empty() ? "" : "; ") + text;
+  }
+
+  static void note_command(ExecutedOperation& op, std::string_view name) {
+    const std::uint64_t hash = xxh3(name);
+    op.commands |= std::uint64_t{1} << hash % 64 | std::uint64_t{1} << hash / 64 % 64;
+  }
+
+  Micros unix_time() const {
+    if (plan_.net == Network::kVirtual) return sim::kWallOrigin + client_.cluster_time();
+    return std::chrono::system_clock::now().time_since_epoch() / std::chrono::microseconds(1);
+  }
+
   Status plan(const Task& task, const ScriptStep& step, ScriptCommands& commands) {
     for (const auto& words : step.commands) {
-      if (Status ok = commands.add(words, rng_); !ok) return ok;
+      if (Status ok = commands.add(words, rng_, unix_time()); !ok) return ok;
     }
     const auto invalid = [](const std::string& why) { return fail(ErrorCode::kInvalid, why); };
     const int most = task.op != nullptr ? 1000 : 100'000;
@@ -85,6 +127,13 @@ class ScriptApplication final : public Application {
   void proceed(Task task, const Result<ScriptStep>& step) {
     if (!check(step)) return;
     ExecutedOperation* const op = task.op;
+    if (step->sleep) {
+      note_command(*op, "sleep");
+      transcribe(*op, "sleeps " + flag_duration(*step->sleep));
+      return client_.sleep(*op, *step->sleep, [this, task] {
+        proceed(task, script_.resume(task.op, {}, client_.now()));
+      });
+    }
     if (step->commands.empty()) {
       if (op != nullptr)
         client_.finish(*op, step->declined ? Completion::kDeclined : Completion::kAcknowledged);
@@ -93,16 +142,18 @@ class ScriptApplication final : public Application {
     }
     const auto commands = std::make_shared<ScriptCommands>();
     if (const Status ok = plan(task, *step, *commands); !ok)
-      return proceed(task, script_.resume(op, {DataError{ok.error().context}}));
+      return proceed(task, script_.resume(op, {DataError{ok.error().context}}, client_.now()));
     task.has_written = task.has_written || commands->writes();
     ++task.requests;
     const auto then = [this, task, op, commands](TxnResult& result) {
       const LuaList replies = commands->replies(result);
-      if (op != nullptr && op->transcript.size() < 300)
-        op->transcript += (op->transcript.empty() ? "" : "; ") + commands->transcript(replies);
-      proceed(task, script_.resume(op, {replies}));
+      if (unanswered_.erase(op) > 0) transcribe(*op, commands->transcript(replies));
+      proceed(task, script_.resume(op, {replies}, client_.now()));
     };
     if (op == nullptr) return client_.maintain(step->node, commands->transaction(), then);
+    unanswered_[op] = commands;
+    op->sends_eval = op->sends_eval || has_script(commands->transaction());
+    for (const auto& words : step->commands) note_command(*op, words.front());
     client_.send(*op, commands->transaction(), then, step->for_update);
   }
 
@@ -119,18 +170,23 @@ class ScriptApplication final : public Application {
     });
   }
 
+  const PlanOptions& plan_;
   AppClient& client_;
   WorkloadRun& run_;
   Rng rng_;
   ScriptRuntime script_;
+  std::vector<OperationType> types_;
+  std::uint64_t arrivals_ = 0;
+  std::map<const ExecutedOperation*, std::shared_ptr<ScriptCommands>> unanswered_;
   std::set<std::string> unread_;
   bool inspects_ = false;
 };
 
 }  // namespace
 
-std::unique_ptr<Application> script_application(const Workload& workload, const PlanOptions& plan,
-                                                AppClient& client, WorkloadRun& run) {
+std::unique_ptr<DeclaredApplication> script_application(const Workload& workload,
+                                                        const PlanOptions& plan, AppClient& client,
+                                                        WorkloadRun& run) {
   return std::make_unique<ScriptApplication>(workload, plan, client, run);
 }
 

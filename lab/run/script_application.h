@@ -8,7 +8,8 @@
 namespace capstan::lab {
 
 // The arguments outlive the result. An error in the script aborts the client.
-std::unique_ptr<Application> script_application(const Workload& workload, const PlanOptions& plan,
-                                                AppClient& client, WorkloadRun& run);
+std::unique_ptr<DeclaredApplication> script_application(const Workload& workload,
+                                                        const PlanOptions& plan, AppClient& client,
+                                                        WorkloadRun& run);
 
 }  // namespace capstan::lab

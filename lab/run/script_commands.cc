@@ -5,10 +5,12 @@
 #include <utility>
 #include <variant>
 
+#include "core/util/ascii.h"
 #include "core/util/check.h"
 #include "core/util/escape.h"
 #include "datatypes/data_command.h"
 #include "engine/request_traits.h"
+#include "net/resp/resp_scripts.h"
 
 namespace capstan::lab {
 namespace {
@@ -52,7 +54,7 @@ std::string reply_text(const LuaValue& reply) {
 
 }  // namespace
 
-Status ScriptCommands::add(const std::vector<std::string>& words, Rng& rng) {
+Status ScriptCommands::add(const std::vector<std::string>& words, Rng& rng, Micros unix_time) {
   const std::string name = escape_controls(shortened(words.at(0)));
   const auto invalid = [&](const std::string& why) {
     return fail(ErrorCode::kInvalid, name + ": " + why);
@@ -60,6 +62,23 @@ Status ScriptCommands::add(const std::vector<std::string>& words, Rng& rng) {
   const std::string needs_key =
       "a script can send only commands that name their keys and do not block; see also db.multi "
       "and db.read_for_update";
+  const std::string lower = ascii_lower(words[0]);
+  if (lower.starts_with("evalsha")) return invalid("send the source with EVAL or EVAL_RO");
+  if (lower == "eval" || lower == "eval_ro") {
+    if (words.size() < 3) return invalid("wrong number of arguments");
+    auto call = net::parse_eval({words.begin(), words.end()});
+    if (!call) return invalid(call.error());
+    if (declared_keys(call->request()).empty()) return invalid(needs_key);
+    call->read_only = lower == "eval_ro";
+    call->seed = rng.next();
+    call->received = unix_time;
+    net::RespPlan plan = net::plan_script(*call, [](ByteView, ByteView) {});
+    restrict_scripts(plan.ask, [](ByteView) { return true; });
+    std::vector<std::string> shown = words;
+    shown[1] = "<script>";
+    append(shown, std::move(plan));
+    return {};
+  }
   const net::RespCommand* command = net::find_resp_command(words[0]);
   if (command == nullptr) return invalid("unknown command");
   const bool blocks = command->name.starts_with('b') &&
@@ -78,13 +97,17 @@ Status ScriptCommands::add(const std::vector<std::string>& words, Rng& rng) {
       if (command->plan == net::find_resp_command("spop")->plan)
         data->args.at(2) = std::to_string(rng.next() >> 1);
     }
-    txn_.success.push_back(op);
   }
-  plans_.push_back(*std::move(plan));
+  append(words, *std::move(plan));
+  return {};
+}
+
+void ScriptCommands::append(const std::vector<std::string>& words, net::RespPlan plan) {
+  for (const RequestOp& op : plan.ask.success) txn_.success.push_back(op);
+  plans_.push_back(std::move(plan));
   std::string line;
   for (const std::string& word : words) line += (line.empty() ? "" : " ") + word;
   lines_.push_back(shortened(line));
-  return {};
 }
 
 bool ScriptCommands::writes() const { return is_write(txn_); }
@@ -106,7 +129,8 @@ LuaList ScriptCommands::replies(TxnResult& result) {
 std::string ScriptCommands::transcript(const LuaList& replies) const {
   std::string text;
   for (std::size_t i = 0; i < lines_.size() && text.size() < 200; ++i)
-    text += (i == 0 ? "" : ", ") + lines_[i] + " -> " + reply_text(replies[i]);
+    text += (i == 0 ? "" : ", ") + lines_[i] + " -> " +
+            (replies.empty() ? "no result" : reply_text(replies[i]));
   return escape_controls(text);
 }
 

@@ -15,16 +15,18 @@ namespace capstan::lab {
 class ScriptCommands {
  public:
   // The error says why a script cannot send the command. `rng` seeds commands such as SPOP.
-  Status add(const std::vector<std::string>& words, Rng& rng);
+  Status add(const std::vector<std::string>& words, Rng& rng, Micros unix_time);
 
   const TxnRequest& transaction() const { return txn_; }
   bool writes() const;
   // One reply per command, as a RESP2 client gets it.
   LuaList replies(TxnResult& result);
-  // "GET a -> 1"
+  // "GET a -> 1". Without replies: "GET a -> no result".
   std::string transcript(const LuaList& replies) const;
 
  private:
+  void append(const std::vector<std::string>& words, net::RespPlan plan);
+
   TxnRequest txn_;
   std::vector<net::RespPlan> plans_;
   std::vector<std::string> lines_;

@@ -47,6 +47,10 @@ Result<ScriptStep> ScriptRuntime::step(const char* function, const LuaList& argu
   const Result<LuaList> results = lua_.call(function, arguments);
   if (!results) return std::unexpected(results.error());
   ScriptStep step{.node = as_number(results->at(2)) - 1};
+  if (const auto* micros = std::get_if<std::int64_t>(&results->at(0).value)) {
+    step.sleep = *micros;
+    return step;
+  }
   for (const LuaValue& command : as_list(results->at(0))) {
     std::vector<std::string>& words = step.commands.emplace_back();
     for (const LuaValue& word : as_list(command)) words.push_back(as_string(word));
@@ -55,29 +59,56 @@ Result<ScriptStep> ScriptRuntime::step(const char* function, const LuaList& argu
   return step;
 }
 
-Status ScriptRuntime::choose(ExecutedOperation& op) {
-  const Result<LuaList> results = lua_.call("choose_operation", {lua_number(op.planned.serial)});
+Result<std::vector<OperationType>> ScriptRuntime::types() {
+  const Result<LuaList> results = lua_.call("operation_types", {});
   if (!results) return std::unexpected(results.error());
-  op.name = escape_controls(as_string(results->at(0)));
-  op.kind = as_number(results->at(1)) != 0 ? OpKind::kUpdate : OpKind::kQuery;
-  return {};
+  std::vector<OperationType> all;
+  for (const LuaValue& type : as_list(results->at(0))) {
+    const LuaList& fields = as_list(type);
+    all.push_back({escape_controls(as_string(fields.at(0))), as_number(fields.at(1)) != 0,
+                   as_number(fields.at(2)) != 0});
+  }
+  return all;
 }
 
-Result<ScriptStep> ScriptRuntime::start(const ExecutedOperation& op) {
-  return step("start_operation", {lua_number(op.planned.serial), lua_number(op.node + 1),
-                                  lua_number(op.client + 1), lua_number(op.start)});
+Result<std::uint32_t> ScriptRuntime::choose(std::uint64_t arrival) {
+  const Result<LuaList> results = lua_.call("choose_operation", {lua_number(arrival)});
+  if (!results) return std::unexpected(results.error());
+  return as_number(results->at(0)) - 1;
 }
 
-Result<ScriptStep> ScriptRuntime::resume(const ExecutedOperation* op, const LuaValue& replies) {
-  return step("resume_task", {lua_number(op != nullptr ? op->planned.serial : 0), replies});
+Result<ScriptStep> ScriptRuntime::start(const ExecutedOperation& op, const Input& input,
+                                        Micros now) {
+  LuaValue draws;
+  if (input.draws != nullptr) {
+    LuaList& values = draws.value.emplace<LuaList>();
+    for (const Draw& draw : *input.draws) values.push_back(lua_number(draw.value));
+  }
+  return step("start_operation",
+              {lua_number(op.planned.serial), lua_number(input.type + 1), lua_number(op.client + 1),
+               lua_number(op.start), lua_number(now), lua_number(input.arrival), draws});
 }
 
-Status ScriptRuntime::finish(const ExecutedOperation& op) {
+Result<ScriptStep> ScriptRuntime::resume(const ExecutedOperation* op, const LuaValue& replies,
+                                         Micros now) {
+  return step("resume_task",
+              {lua_number(op != nullptr ? op->planned.serial : 0), replies, lua_number(now)});
+}
+
+Status ScriptRuntime::finish(ExecutedOperation& op) {
   const Result<LuaList> results =
       lua_.call("finish_operation", {lua_number(op.planned.serial), lua_number(op.end),
                                      lua_string(capstan::to_text(op.outcome)),
                                      lua_string(kCompletions[std::to_underlying(op.completion)])});
-  return results ? Status() : std::unexpected(results.error());
+  if (!results) return std::unexpected(results.error());
+  for (const LuaValue& draw : as_list(results->at(0))) {
+    const auto field = [&](std::size_t i) {
+      return std::get<std::int64_t>(as_list(draw).at(i).value);
+    };
+    if (op.draws.size() < ChosenOperation::kDrawsMax)
+      op.draws.push_back({field(0), field(1), field(2)});
+  }
+  return {};
 }
 
 Status ScriptRuntime::add_invariants(WorkloadRun& run) {

@@ -3,6 +3,7 @@
 #pragma once
 
 #include <cstdint>
+#include <optional>
 #include <string>
 #include <vector>
 
@@ -15,7 +16,8 @@ namespace capstan::lab {
 struct ScriptStep {
   std::vector<std::vector<std::string>> commands = {};  // one transaction; empty: it has returned
   bool for_update = false, declined = false;
-  std::uint32_t node = 0;  // for the set-up and the invariants
+  std::uint32_t node = 0;            // for the set-up and the invariants
+  std::optional<Micros> sleep = {};  // in place of commands
 };
 
 class ScriptRuntime {
@@ -33,12 +35,19 @@ class ScriptRuntime {
 
   Result<ScriptStep> start_setup() { return step("start_setup", {}); }
   Result<ScriptStep> start_invariants() { return step("start_invariants", {}); }
-  // Sets the name and the kind of an operation from its serial number, which counts from 1.
-  Status choose(ExecutedOperation& op);
-  Result<ScriptStep> start(const ExecutedOperation& op);
+  Result<std::vector<OperationType>> types();
+  // The seeded type of an arrival. Arrivals count from 1.
+  Result<std::uint32_t> choose(std::uint64_t arrival);
+  struct Input {
+    std::uint32_t type = 0;
+    std::uint64_t arrival = 0;                 // seeds its draws
+    const std::vector<Draw>* draws = nullptr;  // of a chosen operation
+  };
+  Result<ScriptStep> start(const ExecutedOperation& op, const Input& input, Micros now);
   // `op` is null for the set-up and the invariants. A DataError is raised in the script.
-  Result<ScriptStep> resume(const ExecutedOperation* op, const LuaValue& replies);
-  Status finish(const ExecutedOperation& op);
+  Result<ScriptStep> resume(const ExecutedOperation* op, const LuaValue& replies, Micros now);
+  // Sets the draws of a chosen operation.
+  Status finish(ExecutedOperation& op);
   // Call this when the invariants have returned.
   Status add_invariants(WorkloadRun& run);
 

@@ -5,6 +5,8 @@ local path, seed, nodes, settings, set_up
 local definitions, total_weight, invariants = {}, 0, {}
 local operations, ids, tasks = {}, {}, {}
 local task  -- the running one
+local now  -- in microseconds
+local is_trial  -- the counterexample search chooses the operations
 local db = {}
 local env = { db = db }
 
@@ -89,7 +91,8 @@ for _, kind in ipairs { "operation", "query" } do
       type(name) == "string" and type(body) == "function" and type(weight) == "number"
         and weight >= 0 and weight <= 1e6)
     total_weight = total_weight + weight
-    table.insert(definitions, { kind = kind, name = name, body = body, below = total_weight })
+    table.insert(definitions,
+      { kind = kind, name = name, body = body, weight = weight, below = total_weight })
   end
 end
 
@@ -119,9 +122,23 @@ function env.violation(message, ...)
 end
 
 function env.print(...)
+  if is_trial then return end
   local words = {}
   for i = 1, select("#", ...) do words[i] = tostring((select(i, ...))) end
   log(table.concat(words, "\t"))
+end
+
+-- Takes the next draw of a chosen operation, and records it with its range.
+---@param low integer
+---@param high integer
+---@param point number decides a draw that was not chosen
+---@return integer
+local function chosen_draw(low, high, point)
+  local size = high - low + 1
+  local value = task.chosen[task.draws] or low + math.floor(point * size)
+  if value < low or value > high then value = low + (value - low) % size end
+  task.drawn[task.draws] = { value, low, high }
+  return value
 end
 
 -- A task has its own sequence, so an operation draws the same numbers at every level.
@@ -130,12 +147,24 @@ end
 ---@return number
 function env.math.random(low, high)
   task.draws = task.draws + 1
-  local point = uniform(seed .. task.kind .. task.id .. " " .. task.draws)
-  if not low then return point end
+  local point = uniform(seed .. task.kind .. (task.arrival or 0) .. " " .. task.draws)
+  if not low then return task.chosen and chosen_draw(0, 1e9 - 1, point) / 1e9 or point end
   if not high then low, high = 1, low end
   expect(type(low) == "number" and type(high) == "number" and low <= high,
     "math.random needs an interval that is not empty")
-  return low + math.floor(point * (math.floor(high - low) + 1))
+  local span = math.floor(high - low)
+  if not task.chosen then return low + math.floor(point * (span + 1)) end
+  local base = math.abs(low) < 2 ^ 52 and math.floor(low) or 0  -- larger integers are not exact
+  return low + (chosen_draw(base, base + math.min(span, 2 ^ 52), point) - base)
+end
+
+local function expect_no_callback()
+  for level = 2, 200 do
+    local frame = debug.getinfo(level, "S")
+    if not frame then break end
+    task.in_callback = task.in_callback or frame.what == "C"
+  end
+  expect(not task.in_callback, "a request cannot run inside pcall or a callback; use db.pcall")
 end
 
 ---@param commands table[]
@@ -144,12 +173,7 @@ end
 local function request(commands, for_update)
   expect(task.kind ~= "load", "the top level of the script cannot send requests; use setup()")
   expect(type(commands) == "table" and #commands > 0, "expected a list of commands")
-  for level = 2, 200 do
-    local frame = debug.getinfo(level, "S")
-    if not frame then break end
-    task.in_callback = task.in_callback or frame.what == "C"
-  end
-  expect(not task.in_callback, "a request cannot run inside pcall or a callback; use db.pcall")
+  expect_no_callback()
   local lines = {}
   for i, command in ipairs(commands) do
     expect(type(command) == "table" and type(command[1]) == "string",
@@ -189,6 +213,22 @@ function db.multi(commands, extra)
   return checked(request(commands))
 end
 
+---@param seconds number
+function db.sleep(seconds)
+  expect(task.id ~= 0, "only an operation or a query can call db.sleep")
+  expect(type(seconds) == "number" and seconds >= 0, "expected db.sleep(seconds), with 0 or more")
+  task.slept = (task.slept or 0) + math.max(seconds, 0.001)
+  expect(task.slept <= 60, "an operation can sleep for at most 60 seconds in total")
+  expect_no_callback()
+  coroutine.yield(math.floor(seconds * 1e6 + 0.5))
+end
+
+---@return number seconds
+function db.now()
+  expect(task.id ~= 0, "only an operation or a query can call db.now")
+  return now / 1e6
+end
+
 ---@param node integer
 function db.use_node(node)
   expect(task.id == 0, "an operation cannot choose its node")
@@ -201,9 +241,10 @@ end
 
 ---@param id integer the number of an operation, or 0
 ---@param value any the argument or the replies
----@return table[] commands, boolean flag, integer node: see ScriptStep
-function resume_task(id, value)
-  task = tasks[id]
+---@param micros? integer the time
+---@return table[]|integer commands_or_sleep, boolean flag, integer node: see ScriptStep
+function resume_task(id, value, micros)
+  task, now = tasks[id], micros
   local ok, result, for_update = coroutine.resume(task.thread, value)
   if ok and task.in_callback then
     ok, result = false, "a request cannot run inside pcall; use db.pcall"
@@ -220,11 +261,18 @@ end
 ---@param id integer
 ---@param kind string
 ---@param body function
-local function start_task(id, kind, body, argument)
-  tasks[id] = { id = id, kind = kind, node = 1, draws = 0,
+local function new_task(id, kind, body, argument)
+  tasks[id] = { id = id, kind = kind, node = 1, draws = 0, drawn = {},
     line = math.max(debug.getinfo(body, "S").linedefined, 1),
     thread = coroutine.create(function() return body(argument) end) }
-  return resume_task(id)
+  return tasks[id]
+end
+
+---@param kind string
+---@param body function
+local function start_task(kind, body)
+  new_task(0, kind, body)
+  return resume_task(0)
 end
 
 ---@return string the settings in TOML, on the line that declares them
@@ -236,41 +284,46 @@ function load_script(source, file, random_seed, count, mode, level, model)
     path .. ":1: expected Lua source code in UTF-8")
   local chunk, message = loadstring(source, "@" .. path)
   expect(chunk, message)
-  start_task(0, "load", setfenv(chunk, env))
+  start_task("load", setfenv(chunk, env))
   expect(total_weight > 0, path .. ":1: expected at least one operation(name, weight, function)")
   return settings or "workload={}"
 end
 
-function start_setup() return start_task(0, "setup", set_up or function() end) end
+function start_setup() return start_task("setup", set_up or function() end) end
 
----@param id integer
-local function definition_of(id)
-  local point = uniform(seed .. " " .. id) * total_weight
-  for _, definition in ipairs(definitions) do
-    if point < definition.below then return definition end
+function operation_types()
+  local types = {}
+  for i, one in ipairs(definitions) do
+    types[i] = { one.name, one.kind == "query", one.weight > 0 }
+  end
+  return types
+end
+
+function choose_operation(arrival)
+  local point = uniform(seed .. " " .. arrival) * total_weight
+  for index, definition in ipairs(definitions) do
+    if point < definition.below then return index end
   end
 end
 
-function choose_operation(id)
-  local definition = definition_of(id)
-  return definition.name, definition.kind == "operation"
-end
-
-function start_operation(id, node, user, micros)
-  local definition = definition_of(id)
-  operations[id] = { id = id, name = definition.name, node = node, user = user,
-    start = micros / 1e6 }
-  return start_task(id, definition.kind, definition.body, operations[id])
+function start_operation(id, index, user, start, micros, arrival, chosen)
+  local definition = definitions[index]
+  operations[id] = { id = id, name = definition.name, node = (user - 1) % nodes + 1, user = user,
+    start = start / 1e6 }
+  local new = new_task(id, definition.kind, definition.body, operations[id])
+  new.arrival, new.chosen, is_trial = arrival, chosen, chosen ~= false
+  return resume_task(id, nil, micros)
 end
 
 function finish_operation(id, micros, outcome, completion)
-  local op = operations[id]
+  local op, drawn = operations[id], tasks[id].drawn
   op.finish, op.outcome, op.ok = micros / 1e6, outcome, completion == "acknowledged"
   tasks[id], ids[op] = nil, id
+  return drawn
 end
 
 function start_invariants()
-  return start_task(0, "invariant", function()
+  return start_task("invariant", function()
     for _, invariant in ipairs(invariants) do
       local all = {}
       for i, op in ipairs(operations) do all[i] = op end

@@ -1,8 +1,8 @@
 #include "lab/run/virtual_cluster.h"
 
 #include <algorithm>
+#include <map>
 #include <optional>
-#include <set>
 #include <utility>
 
 #include "core/util/limits.h"
@@ -34,6 +34,7 @@ class VirtualCluster::Network final : public sim::Network {
         ways_(std::size_t{cluster.size()} * cluster.size()) {}
 
   void set_hole(int from, int to, bool hole) { ways_[index(from, to)].hole = hole; }
+  void set_delay(int from, int to, Micros delay) { ways_[index(from, to)].delay = delay; }
 
   // Returns the number of bytes that leave the sender.
   std::size_t send(int from, int to, const node::PeerMessage& message) {
@@ -44,7 +45,7 @@ class VirtualCluster::Network final : public sim::Network {
     Result<node::PeerMessage> decoded = sim::decode(message, frame);
     if (!decoded) return frame.size();
     const Micros transit = round_trip(from, to) / 2 + cluster_.rng_.between(kFrameMin, kFrameMax);
-    way.last_arrival = std::max(way.last_arrival, cluster_.now() + transit);
+    way.last_arrival = std::max(way.last_arrival, cluster_.now() + transit + way.delay);
     cluster_.time_.at(way.last_arrival, [this, from, to, m = *std::move(decoded),
                                          number = connection(from, to)]() mutable {
       if (linked(from, to) && connection(from, to) == number) port(to).deliver(from, std::move(m));
@@ -55,10 +56,12 @@ class VirtualCluster::Network final : public sim::Network {
  private:
   struct Direction {
     bool hole = false;  // for frames above kHoleBytes
+    Micros delay = 0;
     Micros last_arrival = 0;
   };
 
   Micros round_trip(int a, int b) const {
+    if (!cluster_.has_distances_) return 0;
     return cluster_.options_.links.between(static_cast<std::uint32_t>(a),
                                            static_cast<std::uint32_t>(b));
   }
@@ -100,7 +103,15 @@ struct VirtualCluster::Node final : sim::Node {
     });
   }
   void link_up(int peer) override {
-    post([peer](node::Machine& machine) { machine.peer_connected(member_at(peer)); });
+    PeerGreeting greeting{member_at(peer)};
+    if (cluster.options_.has_lifecycle) {
+      const Node& other = *cluster.nodes_[static_cast<std::size_t>(peer)];
+      greeting.name = other.name;
+      greeting.disk = other.store.node;
+      greeting.formed = other.machine()->lifecycle().formed();
+      greeting.lifecycle = other.machine()->greeting();
+    }
+    post([greeting](node::Machine& machine) { machine.peer_connected(greeting); });
   }
   void link_down(int peer) override {
     post([peer](node::Machine& machine) { machine.peer_disconnected(member_at(peer)); });
@@ -111,7 +122,11 @@ struct VirtualCluster::Node final : sim::Node {
   sim::MemoryStore store;
   Micros disk_delay = 0;  // of each write to the log; survives a restart
   Micros next_sync = 0;   // with Durability::kInterval
-  std::set<std::shared_ptr<ClientCallback>> calls;  // of the unanswered requests
+  std::map<std::uint64_t, ClientCallback> calls;  // the unanswered requests, by number
+  std::uint64_t last_call = 0;
+  Micros clock_offset = 0;
+  std::optional<std::string> lifecycle_record;
+  bool is_rebuilding = false;
   std::int64_t peer_bytes = 0;
 };
 
@@ -129,6 +144,7 @@ void VirtualCluster::Node::start() {
   store.disk->past_kept = true;
   node::MachineConfig config;
   config.engine.election_timeout = cluster.options_.links.election_timeout();
+  config.engine.checkpoint_interval = cluster.options_.checkpoint_interval;
   config.mode = cluster.options_.mode;
   config.engine.cluster = {1};
   config.engine.self = member_at(number());
@@ -138,6 +154,13 @@ void VirtualCluster::Node::start() {
   for (std::uint32_t i = 0; i < cluster.size(); ++i) {
     config.engine.members.push_back({.id = {i + 1}, .name = node_name(i)});
     config.order.push_back({i + 1});
+  }
+  if (cluster.options_.has_lifecycle) {
+    config.lifecycle.record = lifecycle_record;
+    config.lifecycle.save = [this](ByteView record) {
+      lifecycle_record = record;
+      return Status();
+    };
   }
   Recovered recovered = store.start(config.engine);
   config.engine.interpret_script = net::script::interpret;
@@ -157,15 +180,17 @@ Micros VirtualCluster::Node::write_time() {
 }
 
 void VirtualCluster::Node::turn() {
-  machine()->begin_turn(clock());
+  machine()->begin_turn(clock(clock_offset));
   // Without a clock measurement, a starting AP replica delays replication for a second.
   for (int peer = 0; std::cmp_less(peer, cluster.size()); ++peer) {
     if (!cluster.network_->linked(number(), peer)) continue;
-    machine()->peer_clock(member_at(peer), {0, kFrameMax});
+    const Micros offset = cluster.nodes_[static_cast<std::size_t>(peer)]->clock_offset;
+    machine()->peer_clock(member_at(peer), {offset - clock_offset, kFrameMax});
   }
   take_inbox();
   take_tick();
   machine()->end_turn();
+  is_rebuilding = is_rebuilding && !machine()->ready();
 }
 
 VirtualCluster::VirtualCluster(VirtualTime& time, VirtualClusterOptions options)
@@ -219,6 +244,7 @@ void VirtualCluster::heal(std::function<void(std::string)> done) {
     for (std::uint32_t to = 0; to < size(); ++to) {
       network_->set_hole(nodes_[from]->number(), nodes_[to]->number(), false);
       block(from, to, false);
+      delay(from, to, 0);
     }
   }
   done("");
@@ -231,9 +257,26 @@ void VirtualCluster::kill(std::uint32_t node) {
   if (!nodes_[node]->running()) return;
   nodes_[node]->stop();
   network_->died(nodes_[node]->number(), false);
-  for (const auto& call : std::exchange(nodes_[node]->calls, {})) {
-    time_.after(kToClient, [call] { std::exchange(*call, {})({}); });
+  for (auto& [number, call] : std::exchange(nodes_[node]->calls, {})) {
+    time_.after(kToClient, [done = std::move(call)]() mutable { done({}); });
   }
+}
+
+void VirtualCluster::lose_disk(std::uint32_t node) {
+  CAPSTAN_ASSERT(options_.has_lifecycle);
+  kill(node);
+  nodes_[node]->store.disk.reset();  // it refers to the backend
+  nodes_[node]->store = sim::MemoryStore{.node = {rng_.next()}};
+  nodes_[node]->lifecycle_record.reset();
+  nodes_[node]->is_rebuilding = true;
+}
+
+void VirtualCluster::delay(std::uint32_t from, std::uint32_t to, Micros extra) {
+  network_->set_delay(nodes_[from]->number(), nodes_[to]->number(), extra);
+}
+
+void VirtualCluster::set_clock_offset(std::uint32_t node, Micros offset) {
+  nodes_[node]->clock_offset = offset;
 }
 
 Status VirtualCluster::restart(std::uint32_t node) {
@@ -313,7 +356,7 @@ Ask VirtualCluster::asker() {
 void VirtualCluster::ask_as_client(std::uint32_t node, ClientRequest body, Micros patience,
                                    ClientCallback done) {
   Node& at = *nodes_[node];
-  if (!at.running()) {
+  if (!at.running() || at.is_rebuilding) {
     time_.after(2 * kToClient, [done = std::move(done)]() mutable {
       ClientReply reply;
       reply.outcome = Outcome::kFailed;
@@ -322,10 +365,10 @@ void VirtualCluster::ask_as_client(std::uint32_t node, ClientRequest body, Micro
     });
     return;
   }
-  auto call = std::make_shared<ClientCallback>(std::move(done));
-  at.calls.insert(call);
+  const std::uint64_t call = ++at.last_call;
+  at.calls.emplace(call, std::move(done));
   const auto finish = [&at, call](ClientReply reply) {
-    if (at.calls.erase(call) > 0) std::exchange(*call, {})(std::move(reply));
+    if (const auto open = at.calls.extract(call)) open.mapped()(std::move(reply));
   };
   time_.after(patience, [finish] { finish({}); });
   time_.after(kToClient, [this, node, finish, life = at.life(), b = std::move(body)]() mutable {

@@ -28,6 +28,8 @@ struct VirtualClusterOptions {
   std::uint64_t seed = 0;
   LinkLatency links = {};
   Durability durability = Durability::kSync;
+  bool has_lifecycle = false;  // the nodes found their cluster, and can rebuild a lost disk
+  Micros checkpoint_interval = kCheckpointInterval;
 };
 inline VirtualClusterOptions virtual_options(Mode mode, const PlanOptions& plan) {
   return {mode, plan.nodes, plan.seed, plan.links, plan.durability};
@@ -66,6 +68,14 @@ class VirtualCluster : public Nodes {
   void resume(std::uint32_t node) override;
   void kill(std::uint32_t node) override;
   Status restart(std::uint32_t node) override;
+  // Kills the node and empties its disk. Clients reach it again once it is ready. This requires
+  // `has_lifecycle`.
+  void lose_disk(std::uint32_t node);
+  // Adds to the transit time of later frames in one direction, until heal().
+  void delay(std::uint32_t from, std::uint32_t to, Micros extra);
+  // Removes the configured round-trip times.
+  void shorten_links() { has_distances_ = false; }
+  void set_clock_offset(std::uint32_t node, Micros offset);
 
  private:
   struct Node;
@@ -77,6 +87,7 @@ class VirtualCluster : public Nodes {
   VirtualTime& time_;
   const VirtualClusterOptions options_;
   Rng rng_;
+  bool has_distances_ = true;
   std::vector<std::unique_ptr<Node>> nodes_;
   std::unique_ptr<Network> network_;
 };

@@ -46,6 +46,12 @@ std::string WorkloadOperation::value() const {
   return text;
 }
 
+std::uint32_t Workload::users_on(const PlanOptions& plan) const {
+  const std::int64_t at_node = rate.value_or(1) * client.deadline_on(plan.links) / kSecond;
+  return client.users.value_or(plan.nodes * static_cast<std::uint32_t>(std::clamp<std::int64_t>(
+                                                at_node, 4, kUsersMax / plan.nodes)));
+}
+
 std::vector<TimedFault> planned_faults(const PlanOptions& plan) {
   if (plan.fault == Fault::kNone) return {};
   return {{plan.cut_at, plan.heal_at, plan.fault, cut_text(plan.sides), "--scenario"}};
@@ -121,13 +127,22 @@ WorkloadOperation WorkloadGenerator::next() {
   using enum WorkloadAction;
   const double point = unit_interval(rng_) * choices_.back().cumulative_weight;
   const Choice& choice = *std::ranges::lower_bound(choices_, point, {}, &Choice::cumulative_weight);
-  const Dataset& data = data_[choice.dataset];
-  WorkloadOperation op{.action = choice.action,
-                       .dataset = choice.dataset,
-                       .key = choice.action == kInsert
-                                  ? data.key(data.keys + inserts_[choice.dataset]++)
-                                  : draw_key(choice.dataset),
-                       .serial = ++serial_};
+  return operation_on(choice.dataset, choice.action,
+                      choice.action == kInsert ? "" : draw_key(choice.dataset));
+}
+
+WorkloadOperation WorkloadGenerator::next(std::uint32_t dataset, WorkloadAction action,
+                                          std::uint64_t record) {
+  return operation_on(dataset, action, data_[dataset].key(record));
+}
+
+WorkloadOperation WorkloadGenerator::operation_on(std::uint32_t dataset, WorkloadAction action,
+                                                  std::string key) {
+  using enum WorkloadAction;
+  const Dataset& data = data_[dataset];
+  if (action == kInsert) key = data.key(data.keys + inserts_[dataset]++);
+  WorkloadOperation op{
+      .action = action, .dataset = dataset, .key = std::move(key), .serial = ++serial_};
   if (op.action == kScan) {
     op.count = draw_from(rng_, data.scan_length);
   } else if (op.action == kIncrement || op.action == kDecrement) {

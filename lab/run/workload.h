@@ -5,6 +5,7 @@
 #include <array>
 #include <cstdint>
 #include <optional>
+#include <set>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -49,6 +50,8 @@ struct Invariant {
   std::string name = {};  // "no overdraft"
   InvariantRule rule = {};
 };
+// The requirement of a workload that states no invariant.
+inline Invariant default_invariant() { return {"no lost write", InvariantRule::kNoLostUpdate}; }
 
 // Both ends are included.
 struct UniformRange {
@@ -95,12 +98,16 @@ inline constexpr std::string_view kRoutings[] = {"failover", "pinned", "balanced
 enum class Reach : std::uint8_t { kSide, kAll };
 inline constexpr std::string_view kReaches[] = {"side", "all"};
 inline constexpr Micros kDeadlineMin = 10 * kMillisecond, kDeadlineMax = 60 * kSecond;
+inline constexpr Micros kDefaultStaleness = kSecond, kStalenessMax = 600 * kSecond;
+inline constexpr std::uint32_t kUsersMax = 1'000'000;
 
 struct ClientPolicy {
   Routing routing = Routing::kFailover;
   Reach reach = Reach::kSide;
   std::optional<Micros> deadline = {};  // no retry starts later
   std::optional<Micros> timeout = {};   // of one request
+  std::optional<std::uint32_t> users = {};
+  Micros staleness = kDefaultStaleness;  // of the bounded levels, in whole milliseconds
   friend bool operator==(const ClientPolicy&, const ClientPolicy&) = default;
 
   Micros deadline_on(const LinkLatency& links) const {
@@ -111,6 +118,11 @@ struct ClientPolicy {
     return timeout.value_or(deadline_on(links) * 3 / 4);
   }
 };
+
+// The kinds of fault that the counterexample search injects, unless the workload accepts them.
+enum class Risk : std::uint8_t { kPartition, kLag, kCrash, kClockOffset, kDiskLoss };
+inline constexpr std::array<std::string_view, 5> kRisks = {"partition", "lag", "crash",
+                                                           "clock-offset", "disk-loss"};
 
 // For an absent optional field, the command uses its own default.
 struct Workload {
@@ -127,6 +139,11 @@ struct Workload {
   std::string script = {}, script_path = {};
   bool has_crdt_variant = false;  // AP mode can store the data in two ways
   bool synthetic = false;         // the plan describes its operations, in place of data or a script
+  std::set<Risk> accepted = {};
+  std::string leader = {}, leader_origin = {};  // a region or a node, and the line that names it
+
+  // User u is at home at node u % nodes. By default, a user starts one operation per deadline.
+  std::uint32_t users_on(const PlanOptions& plan) const;
 };
 
 // `source` is "ycsb-a" to "ycsb-f", a shipped example, or the path of a TOML or Lua file. An
@@ -160,6 +177,8 @@ class WorkloadGenerator {
   }
 
   WorkloadOperation next();
+  // An operation that the caller has chosen. An insert ignores `record`.
+  WorkloadOperation next(std::uint32_t dataset, WorkloadAction action, std::uint64_t record);
   // The insert that loads a register before the run. `record` is below Dataset::keys.
   WorkloadOperation preload(std::uint32_t dataset, std::uint64_t record);
 
@@ -170,6 +189,7 @@ class WorkloadGenerator {
     WorkloadAction action = {};
   };
   std::string draw_key(std::uint32_t dataset);
+  WorkloadOperation operation_on(std::uint32_t dataset, WorkloadAction action, std::string key);
 
   std::vector<Dataset> data_;
   std::vector<std::uint64_t> inserts_;              // by dataset

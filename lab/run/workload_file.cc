@@ -308,19 +308,25 @@ TimedFault read_fault(const WorkloadField& table, const std::string& path) {
 }
 
 ClientPolicy read_client(const WorkloadField& table) {
-  table.allow({"routing", "reach", "deadline"}, "in [client]");
+  table.allow({"routing", "reach", "deadline", "users", "staleness"}, "in [client]");
   ClientPolicy client;
   if (const auto field = table["routing"])
     client.routing = static_cast<Routing>(field.keyword(kRoutings));
   if (const auto field = table["reach"]) client.reach = static_cast<Reach>(field.keyword(kReaches));
   if (const auto field = table["deadline"])
     client.deadline = field.duration(kDeadlineMin, kDeadlineMax);
+  if (const auto field = table["users"])
+    client.users = static_cast<std::uint32_t>(field.integer(2, kUsersMax));
+  if (const auto field = table["staleness"]) {
+    client.staleness = field.duration(kMillisecond, kStalenessMax);
+    if (client.staleness % kMillisecond != 0) field.expected("whole milliseconds");
+  }
   return client;
 }
 
 Workload read_workload(const WorkloadField& root, const std::string& path, bool of_script) {
   root.allow({"name", "description", "duration", "rate", "nodes", of_script ? "crdt" : "data",
-              "network", "client", "fault"},
+              "network", "client", "fault", "leader", "accept"},
              "at the top level");
   Workload workload{.name = std::filesystem::path(path).stem().string()};
   std::ranges::replace_if(workload.name, std::not_fn(is_name_character), '-');
@@ -334,6 +340,12 @@ Workload read_workload(const WorkloadField& root, const std::string& path, bool 
   if (const auto field = root["network"]) workload.links = read_links(field);
   if (const auto field = root["client"]) workload.client = read_client(field);
   if (const auto field = root["crdt"]) workload.has_crdt_variant = field.boolean();
+  if (const auto field = root["leader"]) {
+    workload.leader = field.identifier();
+    workload.leader_origin = path + ':' + std::to_string(field.line());
+  }
+  for (const WorkloadField& risk : root["accept"].items())
+    workload.accepted.insert(static_cast<Risk>(risk.keyword(kRisks)));
   const auto regions = static_cast<std::uint32_t>(workload.links.regions.size());
   if (regions > 2) workload.nodes = regions;
   if (const auto field = root["nodes"])

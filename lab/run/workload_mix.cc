@@ -52,7 +52,7 @@ TxnRequest transaction_of(auto request) {
   return txn;
 }
 
-class MixApplication final : public Application {
+class MixApplication final : public DeclaredApplication {
  public:
   MixApplication(const Workload& workload, const PlanOptions& plan, AppClient& client,
                  WorkloadRun& run)
@@ -61,6 +61,12 @@ class MixApplication final : public Application {
         client_(client),
         run_(run),
         generator_(workload, plan.seed, true) {
+    for (std::uint32_t dataset = 0; dataset < data_.size(); ++dataset) {
+      for (std::size_t action = 0; action < kWorkloadActions.size(); ++action) {
+        if (data_[dataset].mix[action] > 0)
+          types_.emplace_back(dataset, static_cast<WorkloadAction>(action));
+      }
+    }
     client.recorder().abbreviate = write_id_in;
     client.on_finish = [this](const ExecutedOperation& op) {
       if (op.planned.action == WorkloadAction::kInsert && op.served())
@@ -74,13 +80,35 @@ class MixApplication final : public Application {
   }
 
   void begin(const PlannedOperation& due) override {
-    ExecutedOperation op;
-    op.node = due.node;
-    op.planned = generator_.next();
-    op.name = to_text(op.planned.action);
-    op.kind = is_read(op.planned.action) ? OpKind::kQuery : OpKind::kUpdate;
-    if (op.is_write()) unread_.emplace(op.planned.key, op.planned.dataset);
-    client_.begin(std::move(op), std::bind_front(&MixApplication::run, this));
+    start({{.client = due.user, .node = due.node}}, generator_.next());
+  }
+
+  std::vector<OperationType> types() override {
+    std::vector<OperationType> all;
+    all.reserve(types_.size());
+    for (const auto& [dataset, action] : types_)
+      all.push_back({std::string(to_text(action)) + ' ' + data_[dataset].name, is_read(action)});
+    return all;
+  }
+
+  void begin_chosen(const ChosenOperation& chosen) override {
+    ExecutedOperation op{{.client = chosen.user, .node = chosen.node}};
+    op.pause = chosen.pause;
+    const auto draw = [&](UniformRange range) {
+      const std::size_t index = op.draws.size();
+      const std::int64_t size = range.high - range.low + 1;
+      const std::int64_t offset =
+          index < chosen.draws.size() ? chosen.draws[index].value - range.low : 0;
+      op.draws.push_back({range.low + (offset % size + size) % size, range.low, range.high});
+      return op.draws.back().value;
+    };
+    const auto [dataset, action] = types_.at(chosen.type);
+    const Dataset& data = data_[dataset];
+    const std::int64_t record = draw({0, static_cast<std::int64_t>(data.keys) - 1});
+    WorkloadOperation planned =
+        generator_.next(dataset, action, static_cast<std::uint64_t>(record));
+    if (data.is_number() && !is_read(action)) planned.count = draw(data.amount);
+    start(std::move(op), std::move(planned));
   }
 
   void inspect() override {
@@ -89,6 +117,13 @@ class MixApplication final : public Application {
   }
 
  private:
+  void start(ExecutedOperation op, WorkloadOperation planned) {
+    op.planned = std::move(planned);
+    op.name = to_text(op.planned.action);
+    op.kind = is_read(op.planned.action) ? OpKind::kQuery : OpKind::kUpdate;
+    if (op.is_write()) unread_.emplace(op.planned.key, op.planned.dataset);
+    client_.begin(std::move(op), std::bind_front(&MixApplication::run, this));
+  }
   bool in_register(const Dataset& data) const {
     return run_.deployment.model == DataModel::kLww || data.type == ValueType::kRegister;
   }
@@ -105,8 +140,9 @@ class MixApplication final : public Application {
   AppClient& client_;
   WorkloadRun& run_;
   WorkloadGenerator generator_;
-  std::vector<std::pair<std::uint32_t, TxnRequest>> preload_;  // with the node of each
-  std::map<std::string, std::uint32_t> unread_;                // written keys and their datasets
+  std::vector<std::pair<std::uint32_t, WorkloadAction>> types_;  // with the dataset of each
+  std::vector<std::pair<std::uint32_t, TxnRequest>> preload_;    // with the node of each
+  std::map<std::string, std::uint32_t> unread_;                  // written keys and their datasets
 };
 
 void MixApplication::plan_preload() {
@@ -257,8 +293,9 @@ void MixApplication::write(ExecutedOperation& op, const KeyContent& seen) {
 
 }  // namespace
 
-std::unique_ptr<Application> mix_application(const Workload& workload, const PlanOptions& plan,
-                                             AppClient& client, WorkloadRun& run) {
+std::unique_ptr<DeclaredApplication> mix_application(const Workload& workload,
+                                                     const PlanOptions& plan, AppClient& client,
+                                                     WorkloadRun& run) {
   return std::make_unique<MixApplication>(workload, plan, client, run);
 }
 

@@ -8,7 +8,8 @@
 namespace capstan::lab {
 
 // The arguments outlive the result.
-std::unique_ptr<Application> mix_application(const Workload& workload, const PlanOptions& plan,
-                                             AppClient& client, WorkloadRun& run);
+std::unique_ptr<DeclaredApplication> mix_application(const Workload& workload,
+                                                     const PlanOptions& plan, AppClient& client,
+                                                     WorkloadRun& run);
 
 }  // namespace capstan::lab

@@ -25,6 +25,29 @@ enum class Completion : std::uint8_t {
 inline constexpr std::string_view kCompletions[] = {"acknowledged", "declined", "refused_no_rights",
                                                     "refused",      "unknown",  "refused_conflict"};
 
+// A random number that an operation draws from [low, high]. A fraction counts billionths.
+struct Draw {
+  std::int64_t value = 0, low = 0, high = 0;
+  bool advances = false;  // by one with each repetition of a chosen operation
+};
+
+// An operation that the caller chooses in place of the seed.
+struct ChosenOperation {
+  static constexpr std::size_t kDrawsMax = 64;
+
+  std::uint32_t type = 0;  // index into DeclaredApplication::types()
+  std::uint32_t user = 0, node = 0;
+  // The first draws. A value outside the range that the operation asks for wraps around.
+  std::vector<Draw> draws = {};
+  Micros pause = 0;  // between its requests
+};
+
+struct OperationType {
+  std::string name = {};
+  bool is_query = false;
+  bool is_enabled = true;  // its weight is above 0
+};
+
 // An operation of the application, which spans its requests and their retries. A mix or a script
 // uses the kinds kQuery and kUpdate. `node` is where its user is, and `client` is that user.
 struct ExecutedOperation : Operation {
@@ -38,7 +61,14 @@ struct ExecutedOperation : Operation {
   std::string id = {};                     // of a write
   std::vector<std::string> parents = {};   // IDs of the writes that it knowingly replaced
   std::size_t rows = 0;                    // returned by a scan
+  Micros queued = 0;             // before `start`, behind an earlier operation of its user
+  Micros slept = 0;              // in db.sleep
+  std::vector<Draw> draws = {};  // only of a chosen operation
+  Micros pause = 0;              // likewise
+  std::uint64_t commands = 0;    // of a script: a Bloom filter of its command names
+  bool sends_eval = false;
 
+  Micros latency() const { return end - start + queued - slept; }
   bool served() const { return completion <= Completion::kDeclined; }
 };
 

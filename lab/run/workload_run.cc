@@ -29,13 +29,26 @@ std::int64_t operation_count(const Workload& workload, const PlanOptions& plan) 
 }
 
 // Each operation starts at a random time within its own slot, and the nodes take turns.
+// Its user is one of the half at that node that has rested longest, and is therefore seldom busy.
 std::vector<PlannedOperation> plan_arrivals(const Workload& workload, const PlanOptions& plan) {
   const std::int64_t per_second = std::int64_t{*workload.rate} * plan.nodes;
   Rng rng(~plan.seed);
   std::vector<PlannedOperation> arrivals(static_cast<std::size_t>(operation_count(workload, plan)));
+  Rng user_rng(plan.seed + 2);
+  std::vector<std::deque<std::uint32_t>> users(plan.nodes);
+  for (std::uint32_t user = 0, count = workload.users_on(plan); user < count; ++user) {
+    std::deque<std::uint32_t>& home = users[user % plan.nodes];
+    home.push_back(user);
+    std::swap(home.back(), home[user_rng.below(home.size())]);
+  }
   for (std::int64_t slot = 0; PlannedOperation & op : arrivals) {
     op.at = (slot * kSecond + rng.between(0, kSecond - 1)) / per_second;
     op.node = static_cast<std::uint32_t>(slot++ % plan.nodes);
+    std::deque<std::uint32_t>& home = users[op.node];
+    std::swap(home.front(), home[user_rng.below((home.size() + 1) / 2)]);
+    op.user = home.front();
+    home.pop_front();
+    home.push_back(op.user);
   }
   return arrivals;
 }
@@ -65,7 +78,7 @@ class ApplicationLoad final : public ExperimentLoad {
   }
 
   void start(Micros origin, const FaultTimeline& faults) override {
-    client_.start(origin, &faults);
+    client_.start(origin, std::bind_front(&FaultTimeline::separates, &faults));
     if (!observes_replicas()) return;
     observer_ = std::make_unique<ReplicaObserver>(nodes_, plan_, faults, origin,
                                                   client_.recorder().history(), run_, narration_);
@@ -257,6 +270,10 @@ Status check_workload_size(const Workload& workload, const PlanOptions& plan) {
                 "the workload has no operations; raise the rate or the duration.");
   if (operations > kCountMax)
     return too_large(operations, "operations", kCountMax, "the rate or the duration");
+  if (workload.users_on(plan) < plan.nodes)
+    return fail(ErrorCode::kInvalid, "the workload has " + std::to_string(workload.users_on(plan)) +
+                                         " users; expected at least one for each of the " +
+                                         std::to_string(plan.nodes) + " nodes.");
   if (workload.data.empty()) return {};
   std::int64_t keys = 0, bytes = 0;
   for (const Dataset& data : workload.data) {

@@ -59,7 +59,7 @@ class SyntheticApplication final : public Application {
   void begin(const PlannedOperation& due) override {
     ExecutedOperation next{
         {.node = due.node, .kind = due.kind, .key = due.key, .value = due.value}};
-    client_.begin(std::move(next), [this](ExecutedOperation& op) {
+    client_.begin_for_idle_user(std::move(next), [this](ExecutedOperation& op) {
       if (op.kind == OpKind::kInsert && plan_.type == ValueType::kSiblings)
         return replace_siblings(op);
       send(op, synthetic_request(plan_.type, op));

@@ -43,3 +43,13 @@ class Compare:
     def row(self, label):
         line = next(line for line in self.text.splitlines() if line.strip().startswith(label))
         return line.strip().removeprefix(label)
+
+
+class Measure(Compare):
+    """As Compare, with a very short search. It is for tests of the measured runs."""
+
+    def __init__(self, *flags, **arguments):
+        names = {flag.split("=")[0] for flag in flags}
+        if names & {"--workload", "--levels"} and not names & {"--sweep", "--trials"}:
+            flags += ("--trials=10",)
+        super().__init__(*flags, **arguments)

@@ -14,7 +14,7 @@ import time
 from authority import Authority
 from cases import options
 from cluster import HOST, MODES, assert_equal, cluster_case, eventually_equal, main, wait_until
-from compare_command import Compare, is_running
+from compare_command import Measure as Compare, is_running
 
 # The expected replies are those of Redis.
 SCRIPT = {"w.lua": """
@@ -26,6 +26,7 @@ setup(function()
   assert(db.call("ZADD", "z", 1.5, "m") == 1 and db.call("ZUNIONSTORE", "u", 2, "z", "z") == 1)
   assert(db.call("ZSCORE", "u", "m") == "3" and db.pcall("INCR", "u").err:find("WRONGTYPE"))
   assert(db.call("EXPIRE", "u", 1000) == 1 and db.call("TTL", "u") > 900)
+  assert(db.call("EVAL_RO", "return redis.call('GET', KEYS[1])", 1, "mine") == "1")
 end)
 operation("add", 1, function() db.call("SET", "mine", db.read_for_update("GET", "mine") + 1) end)
 """}

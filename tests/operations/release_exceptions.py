@@ -53,6 +53,14 @@ CORRECTIONS = [
         "compare charged CP mode with the lost updates of a client that omitted compare-and-set",
         failures={(V0_2, "workloads"): ["^read_modify_write_loses_updates_in_cp_too"]}),
     Correction(
+        "compare --levels=all omitted four levels, and its chart did not show the answer",
+        edits={V0_3: [("operations/scripts_test.py", old, new) for old, new in {
+            'LWW = {': 'LWW = {"ap_write_quorum_lww", "ap_bounded_lww", ',
+            '({"ap_quorum", ': '({"ap_quorum", "ap_write_quorum", "ap_bounded", ',
+            "Latency against anomalies": "Latency and safety by level",
+            "len(marked)": """text.count('<li class="unsafe">')""",
+        }.items()]}),
+    Correction(
         "Some etcd calls needed fewer permissions than in etcd",
         failures={(release, "auth_process"): ["user name is empty.* (member|alarm) list"]
                   for release in (V0_1, V0_2)},

@@ -8,18 +8,18 @@ from pathlib import Path
 
 from cases import case, main, options
 from cluster import assert_equal
-from compare_command import EXAMPLES, Compare
+from compare_command import EXAMPLES, Compare, Measure
 
 SHORT = ("--net=virtual", "--duration=2s", "--rate=10")
 HOLDS = ' invariant("holds", function() end)'
-LWW = {"ap_quorum_lww", "ap_session_lww", "ap_lww"}
+LWW = {"ap_quorum_lww", "ap_write_quorum_lww", "ap_bounded_lww", "ap_session_lww", "ap_lww"}
 # The columns that violate the first invariant, and the answer.
 TEXTBOOK = {"cart": (LWW, "ap_crdt"), "seats": (LWW, "ap_crdt"), "transfers": (LWW, "cp_local"),
-            "rate-limiter": ({"ap_quorum", "ap_session", "ap"}, "cp_local")}
+            "rate-limiter": ({name.removesuffix("_lww") for name in LWW}, "cp_local")}
 
 
 def run_script(text, *flags, **arguments):
-    return Compare("--workload=w.lua", *flags, files={"w.lua": text}, **arguments)
+    return Measure("--workload=w.lua", *flags, files={"w.lua": text}, **arguments)
 
 
 def columns_with(report, figure):
@@ -32,7 +32,8 @@ def violations(column):
 
 @functools.cache
 def example(name):
-    return Compare(f"--workload={name}", "--levels=all", "--history")
+    search = () if options.all else ("--trials=60",)
+    return Compare(f"--workload={name}", "--levels=all", "--history", *search)
 
 
 @case(TEXTBOOK)
@@ -49,10 +50,10 @@ def examples_give_the_textbook_results(name):
     assert not columns_with(report, lambda c: c["guarantee"]["verdict"] != "yes")
     for text in run.text, run.file(".html"):
         assert text.index("is the fastest level") < text.index("capstan serve --mode=")
-    assert "Latency against anomalies" in text and "Requests and replies" in text
-    marked = {part.rsplit(">", 1)[1] for part in text.split(" (violation)</text>")[:-1]}
+    assert "Requests and replies" in text and text.count("<mark>Answer</mark>") == 1
     broken = columns_with(report, lambda c: any(one["violations"] for one in c["invariants"]))
-    assert_equal(len(marked), len(broken))
+    assert_equal(text.split("Unsafe or unable")[1].count('<li class="unsafe">'), len(broken))
+    assert "session, local" in run.text  # identical results share a row
 
 
 @case
@@ -77,7 +78,7 @@ def quorum_counters_overdraw_in_every_seed():
 def check_verifies_every_history():
     files = {name: text for name, text in example("cart").files.items() if ".seed" not in name}
     for flag in "--workload=social-feed", "--type=register", "--type=bounded", "--type=set":
-        files |= Compare(flag, *SHORT, "--history").files
+        files |= Measure(flag, *SHORT, "--history").files
     with tempfile.TemporaryDirectory() as directory:
         def check(name, *flags):
             return subprocess.run([options.program, "check", name, *flags], cwd=directory,
@@ -98,7 +99,7 @@ def check_verifies_every_history():
 @case(TEXTBOOK, sample=lambda name: name == "seats")
 def real_processes_agree_with_virtual_time(name):
     levels = "all" if options.all else "cp,ap-quorum-lww,ap-local-crdt"
-    real = Compare(f"--workload={name}", f"--levels={levels}", "--net=loopback").json
+    real = Measure(f"--workload={name}", f"--levels={levels}", "--net=loopback").json
     for column in real["columns"]:
         (got,), simulated = real[column]["runs"], example(name).json[column]["runs"]
         for figure in "violations", "stale_reads", "lost_updates", "unserved":

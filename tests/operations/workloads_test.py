@@ -5,7 +5,7 @@ import shlex
 import tomllib
 
 from cases import case, main
-from compare_command import EXAMPLES, Compare
+from compare_command import EXAMPLES, Measure as Compare
 
 VIRTUAL = "--net=virtual"
 SMALL = (VIRTUAL, "--duration=2s", "--rate=20", "--keys=10")

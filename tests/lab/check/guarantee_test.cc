@@ -67,6 +67,21 @@ TEST_CASE("guarantee: each AP level rejects its own anomalies") {
   CHECK(verdicts_in(Mode::kAp, {put("a", 0, 1), put("b", 2, 3), got("a", 4, 5)}) == "nnn");
 }
 
+TEST_CASE("guarantee: sessions and bounds limit which reads may be stale") {
+  using enum ComparedLevel;
+  const Positioned write{1, "x", "log=5", "log=5"};
+  History other = in_sequence({write, {2, "x", "log=4"}});
+  CHECK(judge_guarantee(kCpSession, other).verdict == Verdict::kYes);
+  CHECK(judge_guarantee(kCpSession, in_sequence({write, {1, "x", "log=4"}})).verdict ==
+        Verdict::kNo);
+  other[1].start = other[1].end = 100;
+  for (const ComparedLevel level : {kCpBounded, kApBounded}) {
+    CHECK(judge_guarantee(level, other, {}, 100).verdict == Verdict::kYes);
+    CHECK(judge_guarantee(level, other, {}, 98).verdict == Verdict::kNo);
+    CHECK(judge_guarantee(level, other).verdict == Verdict::kUnknown);
+  }
+}
+
 TEST_CASE("guarantee: local CP reads may be stale, but must be committed") {
   const Positioned write{1, "x", "log=5", "log=5"};
   CHECK(verdicts_in(Mode::kCp, in_sequence({write, {2, "x", "log=5"}})) == "yy");

@@ -1,0 +1,40 @@
+// Describes the counterexample search: what broke a level, and what the trials exercised.
+#pragma once
+
+#include <string>
+#include <vector>
+
+#include "lab/report/report_page.h"
+#include "lab/report/workload_figures.h"
+
+namespace capstan::lab {
+
+struct StoryStep {
+  Micros at = 0;
+  std::string text = {};
+  std::string requests = {};  // with their replies
+};
+// The steps in the order of their start. Repetitions show only the first and the last.
+std::vector<StoryStep> trial_story(const SearchTrial& trial, const TrialRecord& result,
+                                   const std::vector<OperationType>& types);
+std::vector<StoryStep> counterexample_story(const WorkloadFigures& column);
+std::string story_text(const std::vector<StoryStep>& story);
+// "violates "no double booking": seat/4 was sold twice"
+std::string trial_conclusion(const TrialRecord& result);
+
+// These require a column with a counterexample.
+std::string replay_command(const WorkloadReport& report, const WorkloadFigures& column);
+std::string counterexample_text(const WorkloadReport& report, const WorkloadFigures& column);
+std::string counterexample_html(const WorkloadReport& report, const WorkloadFigures& column);
+
+// One line about a level that is broken or served too little.
+std::string rejection_reason(const WorkloadFigures& column);
+// "a lost disk"
+std::string risk_phrase(Risk risk);
+std::string missing_guarantees(const Deployment& deployment);
+// Rows of a label and sentences. The column has a search.
+std::vector<std::vector<std::string>> tested_rows(const WorkloadReport& report,
+                                                  const WorkloadFigures& column);
+ReportTable race_table(const Coverage& coverage);
+
+}  // namespace capstan::lab

@@ -1,0 +1,61 @@
+// A trial is a short list of operations and faults. It starts on a healthy cluster with the initial
+// data. At its end, all faults heal, the replicas converge and the invariants are checked.
+//
+// Its text form is the value of --replay. Each field is a letter and a number:
+//
+//   cut:n1,run:o1:u1:n1:d42,run:o1:u2:n2:d42
+//
+//   n node   o operation   u user   t milliseconds   x repetitions   e users between repetitions
+//   d draw   a draw that advances with each repetition   p milliseconds between requests
+//
+// Invariant: every subsequence of a valid trial is valid, so a shrinker can remove any step.
+#pragma once
+
+#include <cstdint>
+#include <optional>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "lab/run/workload_record.h"
+
+namespace capstan::lab {
+
+struct TrialStep {
+  enum class Kind : std::uint8_t {
+    kRun,    // the next step waits for the end of the operation
+    kStart,  // the next step follows at once
+    kWait,
+    kCut,  // separates `nodes` from the others
+    kLag,  // delays the messages from the first of `nodes` to the rest by `time`
+    kKill,
+    kClock,  // sets the offset of a wall clock to `time`
+    kWipe,   // kills `nodes` and empties their disks
+    kHeal,   // ends cuts and lag, restarts nodes, and waits until empty ones are rebuilt
+  };
+  Kind kind = Kind::kWait;
+  Side nodes = {};
+  Micros time = 0;  // in whole milliseconds
+  ChosenOperation op = {};
+  std::uint32_t repeat = 1;       // in sequence, until one is declined or unserved
+  std::uint32_t user_stride = 0;  // added to the user with each repetition
+
+  bool is_operation() const { return kind <= Kind::kStart; }
+  std::optional<Risk> risk() const;
+};
+using SearchTrial = std::vector<TrialStep>;
+
+// The trials that a workload allows.
+struct TrialSpace {
+  std::vector<OperationType> types = {};
+  std::uint32_t nodes = 3, users = 3;
+  bool moves_users = true;
+
+  std::uint32_t minority() const { return (nodes - 1) / 2; }
+  Status check(const SearchTrial& trial) const;
+};
+
+std::string trial_text(const SearchTrial& trial);
+Result<SearchTrial> parse_trial(std::string_view text);
+
+}  // namespace capstan::lab

@@ -1,0 +1,506 @@
+#include "lab/search/trial_generator.h"
+
+#include <algorithm>
+#include <array>
+#include <numeric>
+#include <string>
+
+#include "lab/search/collider.h"
+
+namespace capstan::lab {
+
+// Builds one trial around two types of operation. The faults hit the node `hit_`.
+class TrialGenerator::Builder {
+ public:
+  using enum TrialStep::Kind;
+
+  Builder(TrialGenerator& from, std::size_t pair)
+      : from_(from),
+        rng_(from.rng_),
+        collider_(from.space_, from.constants_, rng_),
+        order_(from.space_.nodes),
+        first_(from.corpus_.draw(from.writers_[pair % from.writers_.size()], rng_)),
+        second_(from.corpus_.draw(from.types_[pair / from.writers_.size() % from.types_.size()],
+                                  rng_)) {
+    std::iota(order_.begin(), order_.end(), 0U);
+    for (std::size_t i = 1; i < order_.size(); ++i) std::swap(order_[i], order_[rng_.below(i + 1)]);
+    hit_ = order_.front();
+    other_ = order_.back();
+  }
+
+  SearchTrial take() { return std::move(trial_); }
+
+  // Runs operations at one node to find their behaviours.
+  void explore() {
+    if (rng_.chance(0.2)) wait(rng_.between(0, from_.plan_.load_end));
+    prelude();
+    for (int i = 0; i < 10; ++i) add(kRun, any_sample(), hit_);
+  }
+
+  // Repeats an operation until it declines, to find a limit such as the end of a stock.
+  // The rounds keep the draws, maximize them, and advance the last and the first one.
+  void exhaust(std::size_t round) {
+    constexpr std::int64_t kRepeatMin = 128, kRepeatMax = 2048;
+    std::int64_t count = kRepeatMin;
+    for (const std::int64_t number : from_.constants_) {
+      if (number < kRepeatMax) count = std::max(count, number + 2);
+    }
+    if (first_.duration > kSecond + 8 * round_trip()) count = kRepeatMin;  // it sleeps
+    replay_prelude(first_);
+    TrialStep step{.kind = kRun, .op = first_.op, .repeat = static_cast<std::uint32_t>(count)};
+    std::vector<Draw>& draws = step.op.draws;
+    if (round > 0) step.user_stride = user_stride();
+    for (Draw& draw : draws) draw.value = round == 1 ? draw.high : draw.value;
+    if (round > 1 + draws.size()) step.repeat = 2;  // an earlier round was the same
+    if (round > 1 && !draws.empty()) (round == 2 ? draws.back() : draws.front()).advances = true;
+    settle();
+    place(step, from_.plan_.leader.value_or(0));
+  }
+
+  void concurrent() {
+    prelude();
+    if (rng_.chance(0.3)) lag();
+    const bool swaps = rng_.chance(0.3);
+    add(kStart, swaps ? second_ : first_, hit_);
+    const bool is_slow = slow_down(swaps ? second_ : first_);
+    if (!is_slow && rng_.chance(0.5)) wait_within(swaps ? second_ : first_);
+    const TrialStep::Kind kind = rng_.chance(0.3) ? kStart : kRun;
+    add(kind, swaps ? first_ : second_, rng_.chance(is_slow ? 0.5 : 0.8) ? other_ : hit_);
+    finish();
+  }
+
+  // Users at several nodes do exactly the same in step, which also races for the last of a supply.
+  void duplicated() {
+    replay_prelude(first_);
+    settle();
+    if (rng_.chance(0.2)) cut();
+    TrialStep step{
+        .kind = kStart, .op = first_.op, .repeat = pick_from(std::array{1U, 3U, 12U}, rng_)};
+    if (!step.op.draws.empty() && rng_.chance(0.3)) {
+      Draw& draw = step.op.draws[rng_.below(step.op.draws.size())];
+      draw.value = rng_.between(draw.value, draw.high);
+    }
+    for (const std::uint32_t node : order_) {
+      if (node != hit_ && node != other_ && rng_.chance(0.3)) continue;
+      step.op.user = node;
+      step.kind = node == other_ ? kRun : kStart;
+      place(step, node);
+    }
+    collider_.add(step.op);
+    finish();
+  }
+
+  // Two users do the same except for one draw, as in write skew.
+  void skewed() {
+    replay_prelude(first_);
+    settle();
+    if (rng_.chance(0.2)) cut();
+    TrialStep step{.kind = kStart, .op = first_.op};
+    place(step, hit_);
+    collider_.add(step.op);
+    if (rng_.chance(0.4)) wait_within(first_);
+    if (!step.op.draws.empty()) {
+      Draw& draw = step.op.draws[rng_.below(step.op.draws.size())];
+      draw.value = draw.value < draw.high ? draw.value + 1 : std::max(draw.low, draw.value - 1);
+    }
+    step.kind = kRun;
+    step.op.user = step.op.user == other_ ? hit_ : other_;
+    place(step, other_);
+    finish();
+  }
+
+  void partitioned() {
+    prelude();
+    cut();
+    if (rng_.chance(0.3)) wait_for_election();
+    pair_on_two_nodes();
+    finish();
+  }
+
+  void lagging() {
+    prelude();
+    if (rng_.chance(0.85)) lag();
+    pair_on_two_nodes();
+    finish();
+  }
+
+  // A user sees a write, and continues at a node that lacks it.
+  void moving() {
+    prelude();
+    rng_.chance(0.3) ? cut() : lag_towards(hit_);
+    add(kRun, first_, other_);
+    if (rng_.chance(0.3)) add(kRun, any_sample(), other_);
+    TrialStep again = add(kRun, second_, other_);
+    if (rng_.chance(0.5)) {
+      again.op = collider_.next(any_sample().op, hit_, false);
+      again.op.user = trial_.back().op.user;
+    }
+    place(again, hit_);
+    if (rng_.chance(0.7)) add(kRun, any_sample(), hit_);
+    finish();
+  }
+
+  // An operation runs at a node that lacks some of the operations which led to it.
+  void hidden_prelude() {
+    replay_prelude(first_);
+    SearchTrial steps = std::exchange(trial_, {});
+    std::erase_if(
+        steps, [](const TrialStep& step) { return !step.is_operation() && step.time < kSecond; });
+    const auto hidden = steps.begin() + (rng_.chance(0.6) ? 0 : rng_.between(0, std::ssize(steps)));
+    for (auto step = steps.begin(); step != hidden; ++step) place(*step, other_);
+    settle();
+    rng_.chance(0.5) ? cut() : lag_towards(hit_);
+    for (auto step = hidden; step != steps.end(); ++step) place(*step, other_);
+    if (steps.empty()) add(kRun, second_, other_);
+    add(kRun, first_, hit_);
+    add(kRun, second_, hit_);
+    add_queries(hit_);
+    finish();
+  }
+
+  // Two nodes are asked in turn while a write has reached only the first.
+  void half_replicated() {
+    prelude();
+    lag_from(hit_);
+    add(kStart, first_, hit_);
+    wait(kMillisecond);
+    TrialStep again = add(kRun, second_, hit_);
+    if (rng_.chance(0.4)) trial_.push_back(again);
+    place(again, other_);
+    finish();
+  }
+
+  // A fault begins during or just after an operation.
+  void interrupted() {
+    prelude();
+    if (rng_.chance(0.3)) lag_from(hit_);
+    const TrialStep::Kind kind = rng_.chance(0.75) ? kStart : kRun;
+    add(kind, first_, rng_.chance(0.7) ? hit_ : other_);
+    if (!slow_down(first_)) wait_within(first_);
+    rng_.chance(0.3) ? cut() : fault({kKill, rng_.chance(0.85) ? minority() : order_});
+    if (rng_.chance(0.4)) fault({kHeal});
+    add(kRun, second_, any_node());
+    finish();
+  }
+
+  void bursts() {
+    prelude();
+    if (rng_.chance(0.5)) cut();
+    const std::int64_t count = rng_.between(2, rng_.chance(0.8) ? 8 : 60);
+    const bool varies = rng_.chance(0.5);
+    repeat(add(kStart, first_, hit_), count, varies);
+    if (rng_.chance(0.5)) repeat(add(kStart, first_, order_[1]), count, varies);
+    repeat(add(kRun, second_, other_), count, varies);
+    finish();
+  }
+
+  // An operation runs on one side, and much later every operation on the other. The wait is the
+  // main cost, so the trial has several independent pairs of each kind. The queries are first and
+  // the repetition is last, because a local write can hide the staleness.
+  void long_partition(Micros length) {
+    prelude();
+    cut();
+    wait_for_election();
+    const bool swaps =
+        length < 60 * kSecond && rng_.chance(0.5);  // a minority may refuse the write
+    std::array<SearchTrial, 3> later;
+    for (int group = 0; group < 6; ++group) {
+      Collider fresh(from_.space_, from_.constants_, rng_);
+      Collider& own = group < 2 ? collider_ : fresh;
+      trial_.push_back({.kind = kRun,
+                        .op = own.next(from_.corpus_.draw(first_.op.type, rng_).op,
+                                       swaps ? hit_ : other_, false)});
+      for (const std::uint32_t type : from_.types_) {
+        const std::size_t turn = from_.space_.types[type].is_query ? 0
+                                 : type == first_.op.type          ? 2
+                                                                   : 1;
+        later[turn].push_back({.kind = kStart,
+                               .op = Collider(own).next(from_.corpus_.draw(type, rng_).op,
+                                                        swaps ? other_ : hit_, false)});
+      }
+    }
+    wait(length);
+    for (const SearchTrial& steps : later) {
+      trial_.insert(trial_.end(), steps.begin(), steps.end());
+      settle();
+    }
+    finish();
+  }
+
+  void clock_offset() {
+    const Micros offset = pick_from(std::array{200, 900, 900, 5000}, rng_) * kMillisecond;
+    const TrialStep step{kClock, {hit_}, rng_.chance(0.5) ? offset : -offset};
+    fault(step);
+    prelude();
+    if (rng_.chance(0.8)) rng_.chance(0.5) ? cut() : lag();
+    pair_on_two_nodes(
+        rng_.chance(0.3)
+            ? rng_.between(0, std::min(from_.workload_.client.staleness, 10 * kSecond) + kSecond)
+            : 0);
+    finish();
+  }
+
+  void disk_loss() {
+    prelude();
+    if (rng_.chance(0.8)) rng_.chance(0.6) ? cut() : lag();
+    TrialStep again = add(kRun, first_, hit_);
+    if (rng_.chance(0.5)) add(kRun, second_, hit_);
+    fault({kWipe, minority()});
+    if (rng_.chance(0.7)) fault({kHeal});
+    add(kRun, second_, rng_.chance(0.5) ? hit_ : other_);
+    again.repeat = 40;  // uses up a supply that the loss has restored
+    again.op.user = other_;
+    if (rng_.chance(0.2)) place(again, other_);
+    finish();
+  }
+
+  void vary(const SearchTrial& known) {
+    const std::size_t changed = rng_.below(known.size() + 1);
+    for (std::size_t i = 0; TrialStep step : known) {
+      if (i++ == changed && rng_.chance(0.5)) rng_.chance(0.7) ? lag() : cut();
+      if (!step.is_operation()) {
+        if (rng_.chance(step.time > 10 * kSecond ? 0.05 : 0.6)) trial_.push_back(step);
+        continue;
+      }
+      if (rng_.chance(0.3)) step.kind = step.kind == kRun ? kStart : kRun;
+      if (rng_.chance(0.2))
+        step.op.user = static_cast<std::uint32_t>(rng_.below(from_.space_.users));
+      place(step, rng_.chance(0.3) ? any_node() : step.op.node);
+      if (rng_.chance(0.15)) rng_.chance(0.5) ? settle() : wait_within(first_);
+    }
+  }
+
+ private:
+  Micros round_trip() const { return std::max(from_.plan_.links.longest(), 2 * kMillisecond); }
+  std::uint32_t user_stride() const { return from_.space_.moves_users ? 1 : from_.space_.nodes; }
+  std::uint32_t any_node() { return rng_.chance(0.3) ? hit_ : pick_from(order_, rng_); }
+  Corpus::Sample any_sample() { return from_.corpus_.draw(pick_from(from_.types_, rng_), rng_); }
+  Side minority() {
+    return {order_.begin(),
+            order_.begin() + rng_.between(1, std::max(from_.space_.minority(), 1U))};
+  }
+
+  TrialStep& add(TrialStep::Kind kind, const Corpus::Sample& sample, std::uint32_t node) {
+    if (&sample == prepared_ && rng_.chance(0.6)) {
+      prepared_ = nullptr;
+      place({.kind = kind, .op = sample.op}, node);
+      collider_.add(sample.op);
+      return trial_.back();
+    }
+    const auto last = std::find_if(trial_.rbegin(), trial_.rend(),
+                                   [](const TrialStep& step) { return step.is_operation(); });
+    const bool overlaps = last != trial_.rend() && last->kind == kStart;
+    return trial_.emplace_back(
+        TrialStep{.kind = kind, .op = collider_.next(sample.op, node, overlaps)});
+  }
+  void place(TrialStep step, std::uint32_t node) {
+    step.op.node = from_.space_.moves_users ? node : step.op.user % from_.space_.nodes;
+    trial_.push_back(std::move(step));
+  }
+  void repeat(TrialStep& step, std::int64_t count, bool varies) {
+    step.repeat = static_cast<std::uint32_t>(count);
+    if (!varies) return;
+    if (rng_.chance(0.7)) step.user_stride = user_stride();
+    if (!step.op.draws.empty() && rng_.chance(0.6))
+      step.op.draws[rng_.below(step.op.draws.size())].advances = true;
+  }
+
+  void wait(Micros time) { trial_.push_back({kWait, {}, time / kMillisecond * kMillisecond}); }
+  void wait_within(const Corpus::Sample& sample) {
+    wait(rng_.between(0, std::max(sample.duration, round_trip() / 2) + kMillisecond));
+  }
+  // Local requests follow each other within a millisecond. This sometimes widens the gaps between
+  // those of the last operation, and waits until one of the gaps.
+  bool slow_down(const Corpus::Sample& sample) {
+    if (sample.gaps <= 0 || rng_.chance(0.5)) return false;
+    const Micros pause = trial_.back().op.pause = (round_trip() / kMillisecond + 10) * kMillisecond;
+    const Micros length = std::min<std::int64_t>(sample.gaps, 10) * pause;
+    wait(rng_.between(0, length + (rng_.chance(0.5) ? sample.duration : 0)));
+    return true;
+  }
+  void wait_for_election() { wait(3 * from_.plan_.links.election_timeout()); }
+  void settle() { wait(2 * round_trip() + 2 * kTick); }
+
+  void fault(TrialStep step) {
+    const auto risk = step.risk();
+    if (!risk || !from_.workload_.accepted.contains(*risk)) trial_.push_back(std::move(step));
+  }
+  void cut() {
+    fault({kCut, minority()});
+    if (rng_.chance(0.1)) fault({kCut, {other_}});
+  }
+  // A short lag starts no election.
+  Micros lag_time() {
+    return from_.plan_.links.election_timeout() / kMillisecond *
+           pick_from(std::array{2, 3, 3, 12}, rng_) / 4 * kMillisecond;
+  }
+  void lag_from(std::uint32_t node) {
+    Side nodes = order_;
+    std::iter_swap(nodes.begin(), std::ranges::find(nodes, node));
+    fault({kLag, nodes, lag_time()});
+  }
+  void lag_towards(std::uint32_t node) {
+    const Micros time = lag_time();
+    for (const std::uint32_t peer : order_) {
+      if (peer != node) fault({kLag, {peer, node}, time});
+    }
+  }
+  void lag() {
+    const std::uint32_t node = rng_.chance(0.5) ? hit_ : other_;
+    rng_.chance(0.7) ? lag_towards(node) : lag_from(node);
+  }
+
+  // An expensive prelude is used less often.
+  void replay_prelude(const Corpus::Sample& sample) {
+    if (rng_.between(0, std::min<std::int64_t>(sample.cost, 400)) > 40) return;
+    prepared_ = sample.prelude.empty() ? nullptr : &sample;
+    const double omits = rng_.chance(0.4) ? 0.3 : 0;  // lets the corpus find a shorter prelude
+    for (TrialStep step : sample.prelude) {
+      if (step.repeat == 1 && rng_.chance(omits)) continue;
+      if (step.repeat > 1 && rng_.chance(0.7)) --step.repeat;  // stops just before a limit
+      trial_.push_back(step);
+      for (Draw& draw : step.op.draws) draw.value += draw.advances ? step.repeat : 0;
+      if (step.is_operation()) collider_.add(step.op);
+    }
+  }
+  void prelude() {
+    const std::size_t before = trial_.size();
+    if (rng_.chance(0.75))
+      replay_prelude(second_.prelude.empty() || (!first_.prelude.empty() && rng_.chance(0.6))
+                         ? first_
+                         : second_);
+    while (rng_.chance(0.25)) {
+      if (trial_.size() > before) settle();
+      const Corpus::Sample sample = from_.corpus_.draw(pick_from(from_.writers_, rng_), rng_);
+      add(kRun, sample, any_node());
+    }
+    if (trial_.size() > before) settle();
+  }
+  void pair_on_two_nodes(Micros gap = 0) {
+    const bool swaps = rng_.chance(0.5);
+    add(kRun, first_, swaps ? other_ : hit_);
+    if (rng_.chance(0.25)) add(kRun, any_sample(), swaps ? other_ : hit_);
+    if (gap > 0) wait(gap);
+    add(kRun, second_, swaps ? hit_ : other_);
+  }
+  void add_related(double probability) {
+    while (rng_.chance(probability)) {
+      const Corpus::Sample sample = rng_.chance(0.3) ? second_ : any_sample();
+      add(kRun, sample, any_node());
+    }
+  }
+  void add_queries(std::uint32_t node) {
+    for (const std::uint32_t type : from_.types_) {
+      if (from_.space_.types[type].is_query) add(kRun, from_.corpus_.draw(type, rng_), node);
+    }
+  }
+  void finish() {
+    add_related(0.45);
+    if (rng_.chance(0.4)) return;
+    fault({kHeal});
+    if (rng_.chance(0.7)) wait(kRedialInterval + 4 * round_trip());
+    add_queries(any_node());
+    add_related(0.45);
+  }
+
+  TrialGenerator& from_;
+  Rng& rng_;
+  Collider collider_;
+  Side order_;  // all nodes, shuffled
+  const Corpus::Sample first_, second_;
+  const Corpus::Sample* prepared_ = nullptr;  // its prelude has run
+  std::uint32_t hit_ = 0, other_ = 0;
+  SearchTrial trial_;
+};
+
+namespace {
+
+std::vector<std::int64_t> numbers_of(const Workload& workload) {
+  std::vector<std::int64_t> numbers = numbers_in_source(workload.script);
+  for (const Dataset& data : workload.data) numbers.push_back(data.initial / data.amount.low);
+  return numbers;
+}
+
+constexpr Micros kLongPartition = 65 * kSecond;
+
+// Whether a script adds to a time or subtracts from one, as a limit on staleness does.
+bool computes_with_time(std::string source) {
+  std::erase(source, ' ');
+  return std::ranges::any_of(std::array<std::string, 3>{".start", ".finish", ".now()"},
+                             [&](const std::string& time) {
+                               return source.contains(time + '+') || source.contains(time + '-');
+                             });
+}
+
+// Simulated time is expensive, so only a script that can notice it gets many minutes.
+Micros longest_partition(const Workload& workload, const PlanOptions& plan,
+                         const std::vector<std::int64_t>& numbers) {
+  Micros longest = std::max({kLongPartition, plan.load_end, 2 * workload.client.staleness});
+  if (!computes_with_time(workload.script)) return longest;
+  for (const std::int64_t seconds : numbers) {
+    if (seconds % 60 == 0 && seconds <= 3600) longest = std::max(longest, (seconds + 5) * kSecond);
+  }
+  return std::max(longest, 605 * kSecond);
+}
+
+}  // namespace
+
+TrialGenerator::TrialGenerator(const Workload& workload, const PlanOptions& plan,
+                               const TrialSpace& space)
+    : workload_(workload),
+      plan_(plan),
+      space_(space),
+      constants_(numbers_of(workload)),
+      rng_(plan.seed) {
+  for (std::uint32_t type = 0; type < space.types.size(); ++type) {
+    if (!space.types[type].is_enabled) continue;
+    types_.push_back(type);
+    if (!space.types[type].is_query) writers_.push_back(type);
+  }
+  CAPSTAN_ASSERT(!types_.empty());
+  if (writers_.empty()) writers_ = types_;
+}
+
+std::uint32_t TrialGenerator::default_trials() const {
+  const auto pairs = static_cast<std::uint32_t>(writers_.size() * types_.size());
+  return std::max(std::min(300 + 100 * pairs, 3000U), 30 * pairs);
+}
+
+SearchTrial TrialGenerator::next(std::uint32_t index, std::uint32_t total) {
+  constexpr std::array kPatterns{
+      &Builder::partitioned, &Builder::concurrent, &Builder::lagging,    &Builder::duplicated,
+      &Builder::moving,      &Builder::explore,    &Builder::concurrent, &Builder::half_replicated,
+      &Builder::interrupted, &Builder::skewed,     &Builder::bursts,     &Builder::hidden_prelude};
+  const auto build = [this](std::size_t pair, auto pattern, auto... arguments) {
+    Builder builder(*this, pair);
+    (builder.*pattern)(arguments...);
+    return builder.take();
+  };
+  const auto tests = [this](Risk risk) { return !workload_.accepted.contains(risk); };
+  if (index < types_.size())
+    return {{.kind = TrialStep::Kind::kRun, .op = {.type = types_[index]}}};
+  const std::size_t percent = std::size_t{100} * index / total, writers = writers_.size();
+  if (percent >= 90 && tests(Risk::kDiskLoss) && space_.minority() > 0)
+    return build(index, &Builder::disk_loss);
+  if (percent >= 80 && percent < 90 && tests(Risk::kClockOffset))
+    return build(index, &Builder::clock_offset);
+  // The expensive trials wait until the corpus has samples.
+  if (percent >= 20 && long_trials_ < std::min<std::size_t>(8 * writers, total / 20)) {
+    const std::size_t round = long_trials_ / writers, writer = long_trials_++ % writers;
+    if (round % 2 == 1) return build(writer, &Builder::exhaust, round / 2);
+    const Micros length = round < 4    ? 13 * kSecond
+                          : round == 6 ? longest_partition(workload_, plan_, constants_)
+                                       : kLongPartition;
+    return build(writer, &Builder::long_partition, length);
+  }
+  const std::size_t race = races_++;
+  return build(race, kPatterns[race / (writers * types_.size()) % kPatterns.size()]);
+}
+
+SearchTrial TrialGenerator::vary(const SearchTrial& known) {
+  Builder builder(*this, 0);
+  builder.vary(known);
+  return builder.take();
+}
+
+}  // namespace capstan::lab

@@ -1,0 +1,56 @@
+#include "lab/search/trial_record.h"
+
+#include <type_traits>
+#include <utility>
+
+#include "core/util/coding.h"
+
+namespace capstan::lab {
+namespace {
+
+// Writes if `Io` is a string, and otherwise reads. Both ends run the same program.
+template <class Io, class Value>
+void transfer(Io& io, Value& v) {
+  constexpr bool kWrites = std::is_same_v<Io, std::string>;
+  [[maybe_unused]] const auto fields = [&](auto&... field) { (transfer(io, field), ...); };
+  if constexpr (std::is_same_v<Value, TrialRecord>) {
+    fields(v.kind, v.invariant, v.message, v.operations, v.step_times, v.longest_partition);
+  } else if constexpr (std::is_same_v<Value, TrialOperation>) {
+    fields(v.step, v.repetition, v.type, v.user, v.node, v.partition, v.side, v.start, v.end,
+           v.completion, v.outcome, v.commands, v.sends_eval, v.transcript, v.draws, v.accesses);
+  } else if constexpr (std::is_same_v<Value, Draw>) {
+    fields(v.value, v.low, v.high);
+  } else if constexpr (std::is_same_v<Value, KeyAccess>) {
+    fields(v.key, v.kind, v.failed);
+  } else if constexpr (std::is_same_v<Value, std::string> && kWrites) {
+    put_bytes(io, v);
+  } else if constexpr (std::is_same_v<Value, std::string>) {
+    v = io.bytes();
+  } else if constexpr (std::is_class_v<Value>) {
+    std::size_t size = v.size();
+    transfer(io, size);
+    v.resize(size);
+    for (auto& item : v) transfer(io, item);
+  } else if constexpr (kWrites) {
+    put_varint(io, static_cast<std::uint64_t>(v));
+  } else {
+    v = static_cast<Value>(io.varint());
+  }
+}
+
+}  // namespace
+
+std::string encode_trial_record(TrialRecord result) {
+  std::string bytes;
+  transfer(bytes, result);
+  return bytes;
+}
+
+std::optional<TrialRecord> decode_trial_record(std::string_view bytes) {
+  Reader in(bytes);
+  TrialRecord result;
+  transfer(in, result);
+  return in.done() ? std::optional(std::move(result)) : std::nullopt;
+}
+
+}  // namespace capstan::lab

@@ -1,0 +1,243 @@
+"""Tests the counterexample search of `capstan compare`, and the fairness of its measured runs.
+
+Each file in known_answers/ begins with its answer and the reason. The answers are model-labelled.
+They follow from invariant confluence, the roles in Terry's baseball game and session guarantees.
+"""
+
+import collections
+import itertools
+import shlex
+from pathlib import Path
+
+from cases import case, main
+from cluster import assert_equal
+from compare_command import Compare
+
+KNOWN = {path.stem: path for path in sorted(Path(__file__).with_name("known_answers").iterdir())}
+SAMPLE = ("unique-names", "likes", "radio-reporter", "scoreboards")
+SHORT = ("--seeds=1", "--rtt=40ms", "--rate=10", "--duration=2s")
+HOLDS = ' invariant("holds", function() end)'
+WRITE = 'operation("write", 1, function() db.call("SET", "k/1", 1) end) '
+
+
+def run_known(name, levels, *flags, **arguments):
+    return Compare(f"--workload={KNOWN[name]}", f"--levels={levels}", *SHORT, *flags, **arguments)
+
+
+def run_script(text, *flags, levels="ap-local", trials=40, **arguments):
+    return Compare("--workload=w.lua", f"--levels={levels}", f"--trials={trials}", *SHORT, *flags,
+                   files={"w.lua": text}, **arguments)
+
+
+def answer_of(report):
+    decision = report["decision"]
+    if decision["column"]:
+        return report[decision["column"]]["level"]
+    return "bug" if decision["application_bug"] else None
+
+
+@case(KNOWN, range(10), sample=lambda name, seed: name in SAMPLE and seed == 0)
+def a_workload_gets_its_known_answer(name, seed):
+    run = run_known(name, "all", f"--seed={seed}")
+    assert answer_of(run.json) in KNOWN[name].read_text().splitlines()[0].split(), run.text
+    for column in map(run.json.get, run.json["columns"]):
+        assert not column["search"] or column["search"]["undecided"] == 0, run.text
+
+
+@case(["unique-names/ap-local/2", "on-call/ap-quorum/2", "foreign-key-deletes/ap-quorum/3",
+       "writes-follow-reads/ap-local/4", "capacity/ap-local/41", "lease/cp/2",
+       "torn-transfer/ap-local/2"])
+def a_counterexample_is_short_and_replays(row):
+    name, level, fewest = row.split("/")
+    run = run_known(name, level)
+    (column,) = run.json["columns"]
+    found = run.json[column]["search"]["counterexample"]
+    assert_equal(found["operations"], int(fewest))
+    assert_equal(answer_of(run.json), "bug" if level == "cp" else None)
+    replay = Compare(*shlex.split(found["replay"])[2:])
+    assert " violates " in replay.text and " -> " in replay.text, replay.text
+    assert replay.text in run.text and found["replay"] in run.text and not replay.files
+
+
+@case
+def a_seed_decides_the_report():
+    first, again = (run_known("queue", "cp,ap-local", "--trials=50") for _ in range(2))
+    assert first.files == again.files
+
+
+@case(["orders/disk-loss/a lost disk", "monotonic-writes/clock-offset/a clock offset"])
+def an_accepted_risk_is_not_injected_and_is_stated(row):
+    name, risk, phrase = row.split("/")
+    decision = run_known(name, "ap-local", "--trials=100").json["decision"]
+    assert decision["column"] is None and f"--accept={risk}" in decision["text"], decision
+    report = run_known(name, "ap-local", "--trials=60", f"--accept=disk-loss,{risk}").json
+    assert f"accepts the risk of {phrase}" in report["decision"]["text"]
+    assert_equal(answer_of(report), "ap-local")
+    assert_equal({kind for kind, count in report["ap"]["search"]["faults"].items() if not count},
+                 {"disk-loss", risk})
+
+
+@case
+def pinned_users_do_not_move():
+    report = run_known("read-your-writes", "ap-local", "--routing=pinned", "--accept=disk-loss",
+                       "--trials=60").json
+    assert_equal((answer_of(report), report["ap"]["search"]["user_moves"]), ("ap-local", 0))
+
+
+@case
+def every_run_is_one_that_the_workload_allows():
+    report = run_script("""
+        workload { client = { users = 4 } }
+        operation("a", 1, function(op)
+          local n, fraction = math.random(-3, op.id), math.random()
+          assert(n >= -3 and n <= op.id and n % 1 == 0 and fraction >= 0 and fraction < 1)
+          db.call("INCR", "n")
+          local before = db.now()
+          db.sleep(0.2)
+          assert(math.abs(db.now() - before - 0.2) < 0.002)
+        end)
+        operation("disabled", 0, function() error("ran") end)
+        invariant("allowed", function(ops)
+          local free = { 0, 0, 0, 0 }
+          for i, op in ipairs(ops) do
+            if op.id ~= i or op.start < free[op.user] or op.node ~= (op.user - 1) % 3 + 1
+                or op.start < (ops[i - 1] or op).start then return false end
+            free[op.user] = op.finish
+          end
+        end)""", trials=80).json
+    assert_equal(answer_of(report), "ap-local")
+    (race,) = report["ap"]["search"]["races"]
+    assert all(race.values()) and report["ap"]["search"]["undecided"] == 0, race
+
+
+@case
+def an_operation_that_never_ran_prevents_an_answer():
+    decision = run_script(WRITE + HOLDS + """
+        operation("refund", 1, function()
+          if not db.call("GET", "absent") then return false end
+          db.call("DEL", "k/1")
+        end)""").json["decision"]
+    assert decision["column"] is None and '"refund" never ran' in decision["text"], decision
+
+
+@case
+def a_rare_refused_command_excludes_the_level():
+    rare = 'operation("lock", 1e-6, function() db.call("SETNX", "k/2", 1) end)'
+    run = run_script(WRITE + rare + HOLDS, levels="cp,ap-local")
+    assert answer_of(run.json) == "cp" and 'AP local cannot run "lock"' in run.text, run.text
+
+
+@case
+def an_error_of_an_invariant_counts_only_if_the_level_causes_it():
+    text = WRITE + """query("read", 1, function() db.call("GET", "k/1") end)
+        invariant("positive", function() return db.call("GET", "k/1") + 0 > 0 end)"""
+    report = run_script(text, "--accept=disk-loss").json
+    assert answer_of(report) == "ap-local" and report["ap"]["search"]["undecided"] > 0
+    found = run_script(text, trials=150).json["ap"]["search"]["counterexample"]
+    assert found["result"] == "invariant_error" and "wipe" in found["replay"], found
+
+
+@case
+def a_mix_is_searched_too():
+    text = ('accept = ["disk-loss"]\n[[data]]\ntype = "counter"\nkeys = 1000000\n'
+            'mix = { read = 999, increment = 1 }\ninvariant.rule = "no-lost-update"\n')
+    report = Compare("--workload=w.toml", "--levels=ap-local", "--trials=40", *SHORT,
+                     files={"w.toml": text}).json
+    assert_equal(report["ap_lww"]["search"]["counterexample"]["operations"], 2)
+    assert_equal(report["decision"]["commands"][1:], ["capstan keyspace create data/ --mode=ap"])
+
+
+@case
+def related_prefixes_share_a_keyspace():
+    text = HOLDS + """
+        for _, key in ipairs { "post/1", "reply/1" } do
+          operation("set " .. key, 1, function() db.call("SET", key, 1) end)
+          query("get " .. key, 1, function() db.call("GET", key) end)
+        end
+        operation("count", 1e-6, function() db.call("INCR", "hits:1") end)"""
+    for level, groups in (("ap-local", [["hits:"], ["post/", "reply/"]]),
+                          ("cp", [["hits:"], ["post/"], ["reply/"]])):
+        decision = run_script(text, levels=level, trials=10).json["decision"]
+        assert_equal([one["holds"] for one in decision["keyspaces"]], groups)
+        assert ("post/ and reply/ must share" in decision["text"]) == (level != "cp")
+        assert decision["commands"][1].startswith("capstan keyspace create hits: --mode=")
+
+
+@case
+def eval_runs_as_on_a_server():
+    text = HOLDS + """operation("a", 1, function(op)
+        local add = "return { redis.call('INCRBY', KEYS[1], ARGV[1]), 'x' }"
+        assert(db.call("EVAL", add, 1, op.id, 5)[1] == 5)
+        assert(db.call("EVAL_RO", "return redis.call('GET', KEYS[1])", 1, op.id) == "5")
+        assert(db.pcall("EVAL", "return redis.call('GET', 'undeclared')", 1, op.id).err)
+        end)"""
+    report = run_script(text, levels="cp,ap-local", trials=10).json
+    assert answer_of(report) == "cp" and "scripts cannot write" in report["ap"]["unsupported"]
+
+
+@case
+def every_level_gets_the_same_users():
+    text = 'operation("a", 1, function(op) db.call("INCR", op.user .. "/" .. math.random(1e9)) end)'
+    run = run_script(text, "--cut=n1", "--history", "--users=6", levels="all", trials=0)
+    first, *others = ({(op["user"], op["key"], op["start_us"] - op.get("queued_us", 0))
+                       for op in run.operations(column)} for column in run.json["columns"])
+    assert len(others) == 8 and all(other == first for other in others)
+    assert_equal(collections.Counter(user for user, _, _ in first), dict.fromkeys(range(1, 7), 10))
+    assert any("queued_us" in op for op in run.operations("cp"))
+
+
+@case
+def the_order_of_regions_does_not_matter():
+    rtt = {"ohio virginia": 12, "sydney virginia": 200, "ohio sydney": 190}
+
+    def run(regions, *flags):
+        matrix = [[f"{rtt.get(' '.join(sorted((a, b))), 0)}ms" for b in regions] for a in regions]
+        text = (f"network = {{ regions = {list(regions)}, rtt = {matrix} }}\n"
+                f"fault = {{ kind = 'kill', nodes = 'n{regions.index('virginia') + 1}', "
+                "at = '1s', for = '1s' }\nduration = '2s'\ndata = { keys = 10, mix.update = 1 }")
+        return Compare("--workload=w.toml", "--net=virtual", "--rate=20", "--trials=0", *flags,
+                       files={"w.toml": text})
+
+    for regions in itertools.permutations(("virginia", "ohio", "sydney")):
+        report = run(regions).json
+        assert_equal(report["plan"]["leader_region"], "ohio")
+        assert 24_000 < report["cp"]["healthy"]["latency"]["writes"]["p50_us"] < 27_000
+        assert 12_000 < report["ap_lww"]["faulted"]["latency"]["writes"]["max_us"] < 30_000
+    far = run(regions, "--leader=sydney")
+    assert "CP leader n1 in sydney" in far.text
+    assert far.json["cp"]["healthy"]["latency"]["writes"]["p50_us"] > 190_000
+
+
+@case
+def mistakes_are_named():
+    for flags, message in {
+        "--accept=fire": "a list of partition, lag,",
+        "--trials=-1": "0 to 1000000",
+        "--users=2": "at least one for each of the 3 nodes",
+        "--staleness=0": "whole milliseconds",
+        "--leader=mars": "n1 to n3",
+        "--leader=n2 --scenario=minority-leader": "on another side",
+        "--sweep=rtt --trials=5": "cannot be combined",
+        "--replay=run:o1": "is malformed",
+        "--replay=wait:t1:t2": "is malformed",
+        "--replay=run:o9:u1:n1": "does not run",
+        "--replay=cut:n4": "unknown node",
+        "--replay=wipe:n1,wipe:n2": "more than a minority",
+        "--replay=run:o1:u1:n2 --routing=pinned": "moves a user",
+    }.items():
+        text = Compare("--workload=cart", *flags.split(), code=2).text
+        assert message in text, (flags, text)
+    for line, message in {
+        'workload { accept = "fire" }': "clock-offset or disk-loss",
+        'workload { leader = "mars" }': "n1 to n3",
+        "workload { client = { staleness = 5 } }": "a duration with a unit",
+        "setup(function() db.sleep(1) end)": "only an operation",
+        'query("q", 1, function() db.sleep(-1) end)': "0 or more",
+        'query("q", 1, function() while true do db.sleep(9) end end)': "at most 60 seconds",
+        'operation("q", 1, function() db.call("EVAL", "return 1", 0) end)': "name their keys",
+    }.items():
+        text = run_script(WRITE + "\n" + line, code=2).text
+        assert "w.lua:2: " in text and message in text, (line, text)
+
+
+main()
