@@ -194,7 +194,8 @@ class ApRun {
           // Nor does one answer that has yet to learn of keyspaces.
           const bool idle = std::ranges::all_of(members_, [this](int node) {
             SimNode& each = cluster_.node(node);
-            return each.running() && each.idle() && each.machine()->knows_keyspaces();
+            return each.running() && each.idle() && !each.has_open_writes() &&
+                   each.machine()->knows_keyspaces();
           });
           return idle && cluster_.clients.open() == 0 && !sessions_.has_open_requests() &&
                  refused_writes_.idle() && sequences_.idle() && renewals_.idle() &&

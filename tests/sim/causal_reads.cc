@@ -70,10 +70,12 @@ void CausalReads::act(int node, bool writes) {
 void CausalReads::submit(int node, TxnRequest txn,
                          std::move_only_function<void(const TxnResult&)> done) {
   clients_[node].busy = true;
+  txn.in_order = true;
   auto finish = [this, node, actor = clients_[node].actor,
                  done = std::move(done)](const Reply& reply) mutable {
     if (clients_[node].actor != actor) return;
     clients_[node].busy = false;
+    if (reply.reason == Reason::kInvalid) cluster_.world.fail("answers", reply.detail);
     const auto* result = std::get_if<TxnResult>(&reply.body);
     const bool served = reply.outcome == Outcome::kOk || reply.outcome == Outcome::kOkLocal;
     if (served && result != nullptr && actor_of(node) == actor) done(*result);

@@ -9,6 +9,7 @@
 #include "core/util/check.h"
 #include "core/util/hash.h"
 #include "cp/engine/engine.h"
+#include "engine/request_traits.h"
 #include "net/script/interpreter.h"
 #include "tests/sim/batched_request.h"
 #include "tests/sim/oversized_writer.h"
@@ -491,6 +492,12 @@ void SimNode::submit(Request request, Answer answer) {
   Caller& caller = request.caller;
   if (caller.token.empty() && caller.certificate_name.empty()) caller = kRootUser;
   if (world_.prints_notes()) answer = traced(world_, name(), request, std::move(answer));
+  if (is_write(request.body) && traits_of(request.body).metric <= traits::kTxn) {
+    answer = [open = open_writes_, then = std::move(answer)](Reply&& reply) mutable {
+      open.reset();
+      then(std::move(reply));
+    };
+  }
   post([this, r = std::move(request), a = std::move(answer)](node::Machine& machine) mutable {
     if (number() % 2 == 1 && run_in_batch(machine, r, a)) return counters_.add("batched command");
     submit_with_probe(world_, counters_, machine, std::move(r), std::move(a));

@@ -84,6 +84,8 @@ class SimNode final : public Node {
   // As SIGTERM; `done` when it is down.
   void stop_cleanly(std::move_only_function<void()> done);
   bool stopping() const { return stopping_; }
+  // A write that this process has not answered can still be applied.
+  bool has_open_writes() const { return open_writes_.use_count() > 1; }
   // AP: what a damaged base had is not all back yet.
   bool refills() const;
   bool binary_is_too_old() const;  // for the active cluster version
@@ -198,6 +200,7 @@ class SimNode final : public Node {
   std::set<int> dialled_;                    // the peers with a connection
   std::map<int, PeerGreeting> links_;        // those of them that passed the handshake
   bool in_turn_ = false, dying_ = false, stopping_ = false;
+  std::shared_ptr<int> open_writes_ = std::make_shared<int>();  // each of their answers has a copy
   bool impaired_at_start_ = false;
 };
 
