@@ -163,6 +163,10 @@ void Backlog::update(const std::vector<ReplicaFill::Source>& sources,
 
   bool is_current = reaches_all;
   if (is_returning()) {
+    // A stall can close all links for a moment.
+    if (lack_.writes > 0 && !has_sources_ && !mutants::lost_link_ends_backlog) {
+      searches_members_.until = now_ + kSearch;
+    }
     lack_ = {};
     awaits_store_ = false;
     is_current = is_current || has_met_majority_;

@@ -30,6 +30,7 @@ CAPSTAN_NODE_MUTANT(removed_member_rebuilds);   // a removed member is told that
 CAPSTAN_NODE_MUTANT(unacknowledged_is_loss);    // a write that its origin never stored counts
 CAPSTAN_NODE_MUTANT(backlog_ignored);           // the first report of a peer makes a node ready
 CAPSTAN_NODE_MUTANT(backlog_target_moves);      // a returning node waits for the latest report
+CAPSTAN_NODE_MUTANT(lost_link_ends_backlog);    // it is ready while its links reconnect
 CAPSTAN_NODE_MUTANT(backlog_single_round);      // it ignores the writes made during a long wait
 CAPSTAN_NODE_MUTANT(missed_keyspace_ready);     // and the keyspaces created during its absence
 CAPSTAN_NODE_MUTANT(pause_unnoticed);           // a node is ready when it resumes

@@ -274,6 +274,7 @@ TEST_CASE("cluster mutants: a returning node is ready when it has its backlog") 
                          [] { return minorities_heal({{0}, {1}, {2}}, 3); });
   check_scenario_catches(node::mutants::backlog_target_moves, node_returns_under_load);
   check_scenario_catches(node::mutants::backlog_single_round, backlog_grows_during_wait);
+  check_scenario_catches(node::mutants::lost_link_ends_backlog, links_drop_during_backlog);
   check_scenario_catches(node::mutants::brief_stall_unready, node_stalls_briefly);
 }
 

@@ -88,6 +88,21 @@ class ReadinessCluster : public QuietCluster {
 enum class Absence : std::uint8_t { kRestart, kPause, kPartition };
 enum class Missed : std::uint8_t { kDefaultKeyspace, kOtherKeyspace, kNewKeyspace };
 
+inline std::string links_drop_during_backlog() {
+  ReadinessCluster world(Mode::kAp);
+  world.cluster.node(2).crash(false);
+  world.put(0, "missed");
+  world.stall_writes_to({2});
+  world.cluster.node(2).start();
+  world.cluster.wait(3 * kSecond);
+  world.set_links(2, &Network::block);
+  REQUIRE(world.cluster.within(kSecond, [&] { return !world.machine(2).lifecycle().has_link(); }));
+  world.set_links(2, &Network::unblock);
+  if (!world.always(2 * kSecond, [&] { return !world.is_ready(2); })) return "it is ready early";
+  world.cluster.net->drop = nullptr;
+  return world.becomes_ready(2) ? "" : "it stays unready";
+}
+
 // The last node misses a write. It returns, but replicated writes reach it only after two seconds.
 inline std::string node_returns(Mode mode, Absence absence, Missed missed) {
   ReadinessCluster world(mode);

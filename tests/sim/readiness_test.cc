@@ -20,6 +20,7 @@ TEST_CASE("readiness: a returning node waits for the backlog of every AP keyspac
   }
   CHECK(majority_restarts() == "");
   CHECK(backlog_grows_during_wait() == "");
+  CHECK(links_drop_during_backlog() == "");
 }
 
 TEST_CASE("readiness: the wait for a backlog ends under load, and when its source fails") {
