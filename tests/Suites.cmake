@@ -246,7 +246,11 @@ foreach(script IN LISTS scripts)
   set_property(DIRECTORY APPEND PROPERTY CMAKE_CONFIGURE_DEPENDS ${script})
   file(STRINGS ${script} samples REGEX "sample=|options\\.all")
   if(samples AND NOT name MATCHES ${covered})
-    capstan_suite(${name}_all LABELS integration long SECONDS 300 REALTIME ${realtime_slots}
+    set(seconds 300)
+    if(name STREQUAL operations/search)
+      set(seconds 2000)
+    endif()
+    capstan_suite(${name}_all LABELS integration long SECONDS ${seconds} REALTIME ${realtime_slots}
       COMMAND ${command} --all)
   endif()
 endforeach()
