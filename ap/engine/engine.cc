@@ -504,9 +504,11 @@ bool Engine::expires() const { return state_->replica.moments().any(); }
 
 Engine::Fingerprint Engine::fingerprint() const {
   const Replica& replica = state_->replica;
+  // Unsent answers are writes of this actor that no vector covers yet.
+  const Actor actor = replica.marks().unsent().empty() ? Actor() : replica.actor();
   return {.vector = replica.vector(),
           .digest = replica.digest(),
-          .ahead_hash = replica.ahead_hash(),
+          .ahead_hash = replica.ahead_hash() + actor.node.value + actor.incarnation,
           .actor = replica.actor(),
           .clock = replica.trusted_stamp(),
           .provisional = replica.provisional().is_open(),

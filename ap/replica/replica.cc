@@ -6,10 +6,23 @@
 #include "ap/replica/log_record.h"
 #include "ap/replica/saved_state.h"
 #include "ap/replica/wal_replay.h"
+#include "ap/wire/group.h"
 #include "ap/wire/mutants.h"
 #include "ap/wire/packed.h"
 
 namespace capstan::ap {
+namespace {
+
+// A joiner can restart before it has the member list. Without peers, every write looks stable.
+bool awaits_member_list(const PeerTable& peers, MemberId self) {
+  if (!peers.all().empty() || peers.group().empty() || mutants::lone_joiner_collects) return false;
+  Reader in(peers.group());
+  const Group group = read_group(in);
+  const GroupMember* own = group.find(self);
+  return own != nullptr && own->standing == Standing::kJoining;
+}
+
+}  // namespace
 
 Replica::Replica(ReplicaOptions options, Table& table)
     : options_(std::move(options)), table_(table) {
@@ -29,7 +42,9 @@ void Replica::tick() {
   stale_.write_deletes();  // those that WAL replay has queued
   rebuild_.tick();
   const bool collects = ticks_ % kCollectTicks == 0 || tombstones() > kTombstoneBacklog;
-  if (collects && !server_.serves_full_sync()) stability_.collect(withholds_writes());
+  if (collects && !server_.serves_full_sync() && !awaits_member_list(peers_, options_.member)) {
+    stability_.collect(withholds_writes());
+  }
   if (ticks_ % kListRetiredTicks == 0) stability_.list_retired();
 }
 
@@ -278,7 +293,8 @@ bool Replica::receive(MemberId from, const Beat& beat) {
   peers_.record(from, beat);
   pusher_.acknowledge(from, beat.vector.of(actor()));
   stability_.add_claim(from, peer->claim);
-  if (beat.vector == vector() && beat.ahead_hash == ahead_hash() &&
+  // Two replicas can owe different answers.
+  if (beat.vector == vector() && beat.ahead_hash == ahead_hash() && !owes_answers() &&
       peers_.note_digest(from, beat.digest != digest())) {
     journal_.report({true, "divergence",
                      "equal version vectors with different contents: a replica is corrupted"});

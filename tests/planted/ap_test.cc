@@ -124,6 +124,7 @@ TEST_CASE("mutants: every broken rule of the replica is caught") {
       {&mutants::next_window_overrules, next_window_overtakes_expiry_in_sync},
       {&mutants::awaited_key_unsealed, write_follows_awaited_renewal},
       {&mutants::answer_stays_unanswered, two_new_windows_meet},
+      {&mutants::lone_joiner_collects, joiner_restarts_without_members},
       {&mutants::salvaged_slot_misrouted, salvaged_counter_is_evicted_in_sync},
       {&mutants::unstable_row_deleted, late_element_is_renewed},
       {&mutants::suspension_salvaged, suspended_ttl_is_salvaged},

@@ -424,4 +424,22 @@ inline std::string short_heartbeat_follows_lost_one() {
   return heard == nullptr ? "" : "it repeats the older heartbeat";
 }
 
+// A joiner has a tombstone that node 2 lacks, and restarts before it has the member list.
+inline std::string joiner_restarts_without_members() {
+  EngineWorld world(3);
+  world.put(0, "k", "v");
+  world.run(20);
+  world.crash(2);
+  world.erase(0, "k");
+  world.run(3 * kSecondTicks);
+  const std::size_t joiner = world.newcomer_like(0);
+  world.cut({{0, 1}, {joiner}});
+  world.start(joiner);
+  world.run(20);
+  world.crash(joiner);
+  world.start(joiner);
+  world.run(kSecondTicks);
+  return world.status(joiner).tombstones == 1 ? "" : "the tombstone is gone";
+}
+
 }  // namespace capstan::ap::test
