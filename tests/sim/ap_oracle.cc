@@ -145,6 +145,10 @@ bool ApOracle::had_seen(std::size_t later, const Asked& later_asked, const Asked
   const auto found = before_.find(later);
   if (found == before_.end() || later_asked.op.key != earlier.op.key) return false;
   if (later_asked.op.outcome == Outcome::kFailed) return false;
+  // A write can wait longer than the read that has recorded its state.
+  const Dot& own = later_asked.applied_as;
+  if (own.actor == earlier.reply.write_id.actor && own.sequence > earlier.reply.write_id.sequence)
+    return true;
   const Before& before = found->second;
   if (before.vector.covers(Dot{earlier.reply.write_id.actor, earlier.reply.write_id.sequence}))
     return true;

@@ -86,8 +86,8 @@ void check_wrong_clock(Cluster& cluster, const std::vector<int>& members) {
   run.write(run.healthy(), {"incrby", "~count", "50"});
   run.write(run.healthy(), {"set", "~plain", "v"});
   run.write(run.healthy(), {"pexpire", "~count", "600000"});
-  const Micros clock_before = healthy_clock();
   run.converge();
+  const Micros clock_before = healthy_clock();        // which is verified by now
   run.write(run.faulty(), {"set", "~durable", "v"});  // and so is all that it has received
 
   const Micros error = (rng.chance(0.6) ? 1 : -1) * rng.between(60 * kSecond, 86'400 * kSecond);

@@ -292,7 +292,9 @@ void Clients::attempt(std::size_t operation, int node, Micros timeout, Done done
       request.more_ready = [this, weak = std::weak_ptr(read)] {
         if (const auto still = weak.lock()) take_slice(still);
       };
-      machine.submit(std::move(request), [this, read](Reply reply) {
+      machine.submit(std::move(request), [this, read, operation](Reply reply) {
+        if (reply.write_id)
+          all_[operation]->applied_as = {reply.write_id.actor, reply.write_id.sequence};
         if ((read->slices = std::exchange(reply.range, nullptr)) != nullptr) {
           read->reply = std::move(reply);
           return take_slice(read);

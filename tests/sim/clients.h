@@ -35,6 +35,7 @@ struct Asked {
   // It is none of those that whole histories are made of.
   bool apart() const { return adds || ends || stock != 0 || !elements.empty(); }
   int attempts = 0;
+  Dot applied_as = {};  // also if the client had given up by then
 };
 inline const std::string kSum = "sum", kEnding = "end", kStock = "stock", kShut = "shut",
                          kShutIn = "ab";

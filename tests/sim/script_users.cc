@@ -101,6 +101,7 @@ void ScriptUsers::check_balance(const Reply& reply) {
 
 void ScriptUsers::verify(const std::vector<int>& members) {
   if (cluster_.world.failed() || std::ranges::none_of(calls_, &Call::acknowledged)) return;
+  const auto before_read = calls_;  // a call can still be open
   std::optional<std::string> owners;
   for (int attempt = 0; attempt < 10 && !owners; ++attempt) {
     if (attempt > 0) cluster_.wait(500 * kMillisecond);
@@ -112,7 +113,7 @@ void ScriptUsers::verify(const std::vector<int>& members) {
     const Call& call = calls_[i];
     const bool is_durable = is_cp() || !cluster_.faults->may_have_lost(call.node, call.start);
     const std::string name = ' ' + std::to_string(i) + ' ';
-    if (owners->contains(name) ? call.failed : call.acknowledged && is_durable) {
+    if (owners->contains(name) ? call.failed : before_read[i].acknowledged && is_durable) {
       return cluster_.world.fail("scripts",
                                  "the record of call" + name + "contradicts its outcome");
     }
