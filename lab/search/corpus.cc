@@ -90,4 +90,20 @@ Corpus::Sample Corpus::draw(std::uint32_t type, Rng& rng) const {
       ->second;
 }
 
+Corpus::Sample Corpus::simplest(std::uint32_t type) const {
+  Sample best{.op = {.type = type}};
+  const auto known = by_type_.find(type);
+  if (known == by_type_.end()) return best;
+  std::uint64_t weight = 0;
+  for (const auto& [key, behaviour] : known->second) {
+    for (const auto& [variant, sample] : behaviour.variants) {
+      if (behaviour.weight < weight || (behaviour.weight == weight && sample.cost >= best.cost))
+        continue;
+      weight = behaviour.weight;
+      best = sample;
+    }
+  }
+  return best;
+}
+
 }  // namespace capstan::lab

@@ -28,6 +28,8 @@ class Corpus {
   void learn(const SearchTrial& trial, const TrialRecord& result);
   // Prefers the behaviours that write. A type that was never served has a sample without draws.
   Sample draw(std::uint32_t type, Rng& rng) const;
+  // The sample with the cheapest prelude among the most preferred behaviours.
+  Sample simplest(std::uint32_t type) const;
 
  private:
   struct Behaviour {

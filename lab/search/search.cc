@@ -21,10 +21,10 @@ std::expected<SearchResult, RunFailure> search_level(const Workload& workload,
   for (const OperationType& type : space.types) search.coverage.operations.push_back({type});
 
   const auto continues = [&] { return !search.counterexample && !executor.failure(); };
-  const auto attempt = [&](const SearchTrial& trial) {
+  const auto attempt = [&](const SearchTrial& trial, bool learns = true) {
     TrialRecord result = executor.run(trial);
     search.coverage.add(trial, result);
-    generator.learn(trial, result);
+    if (learns) generator.learn(trial, result);
     if (result.fails())
       search.counterexample = shrink({trial, std::move(result)}, space,
                                      std::bind_front(&TrialExecutor::run, &executor));
@@ -40,6 +40,9 @@ std::expected<SearchResult, RunFailure> search_level(const Workload& workload,
   for (std::uint32_t i = 0; i < total && !options.only_known && continues(); ++i) {
     if (options.on_progress) options.on_progress(i, total);
     attempt(generator.next(i, total));
+    for (const SearchTrial& trial : generator.directed(i, total)) {
+      if (continues()) attempt(trial, false);
+    }
   }
   if (executor.failure()) return std::unexpected(*executor.failure());
   search.is_complete = !search.counterexample && !options.only_known;

@@ -6,6 +6,7 @@
 #include <utility>
 
 #include "core/util/escape.h"
+#include "lab/search/script_limits.h"
 #include "node/config/addresses.h"
 #include "node/config/option_values.h"
 
@@ -28,7 +29,7 @@ constexpr std::array<StepSyntax, 9> kStepSyntax{{{"run", "oun", "daxep"},
 // Returns false if the value is out of range.
 bool set_step_field(TrialStep& step, char letter, std::int64_t value) {
   constexpr std::int64_t kDrawMax = std::int64_t{1} << 54,
-                         kMillisMax = 2 * kLoadDurationMax / kMillisecond;
+                         kMillisMax = 2 * ScriptLimits::kTimeMax / kMillisecond;
   if (letter == 'd' || letter == 'a') {
     step.op.draws.push_back({.value = value, .advances = letter == 'a'});
     return value >= -kDrawMax && value <= kDrawMax;

@@ -14,6 +14,7 @@
 #include <vector>
 
 #include "core/util/check.h"
+#include "lab/search/script_limits.h"
 
 namespace capstan::lab {
 namespace {
@@ -21,7 +22,7 @@ namespace {
 PlanOptions trial_plan(PlanOptions plan) {
   plan.net = Network::kVirtual;
   plan.leader = plan.leader.value_or(0);
-  plan.load_end = 2 * kLoadDurationMax;  // the driver must not time out a wait
+  plan.load_end = 2 * ScriptLimits::kTimeMax;  // the driver must not time out a wait
   return plan;
 }
 

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <array>
 #include <numeric>
+#include <set>
 #include <string>
 
 #include "lab/search/collider.h"
@@ -14,9 +15,10 @@ class TrialGenerator::Builder {
  public:
   using enum TrialStep::Kind;
 
-  Builder(TrialGenerator& from, std::size_t pair)
+  Builder(TrialGenerator& from, std::size_t pair) : Builder(from, pair, from.rng_) {}
+  Builder(TrialGenerator& from, std::size_t pair, Rng& rng)
       : from_(from),
-        rng_(from.rng_),
+        rng_(rng),
         collider_(from.space_, from.constants_, rng_),
         order_(from.space_.nodes),
         first_(from.corpus_.draw(from.writers_[pair % from.writers_.size()], rng_)),
@@ -254,6 +256,60 @@ class TrialGenerator::Builder {
     finish();
   }
 
+  // One node uses up a limit, and a node that lacks those writes continues.
+  void exceed(std::int64_t limit, Risk risk, bool varies) {
+    prepare(first_);
+    const bool loses = risk == Risk::kDiskLoss;
+    isolate();
+    if (!loses) wait_for_election();
+    TrialStep step = series(limit + 1, varies);
+    if (!from_.space_.moves_users) step.op.user = loses ? hit_ : other_;
+    place(step, loses ? hit_ : other_);
+    if (loses) restart(kWipe, {hit_});
+    continue_series(step);
+    if (varies || !from_.space_.moves_users) step.op.user = loses ? other_ : hit_;
+    place(step, loses ? other_ : hit_);
+    add_queries(other_);
+  }
+
+  // All nodes race for the last units below a limit, which is inclusive or exclusive.
+  void race_at(std::int64_t limit) {
+    prepare(first_);
+    TrialStep step = series(limit - 2, true);
+    place(step, from_.plan_.leader.value_or(0));
+    settle();
+    for (const std::uint32_t node : order_) {
+      continue_series(step);
+      step.op.user = node;
+      step.kind = node == other_ ? kRun : kStart;
+      place(step, node);
+    }
+    add_queries(other_);
+  }
+
+  // A write meets a fault. The queries follow after each of the ascending `times`. The other
+  // operations only follow the last, because a write can renew a TTL or hide the staleness.
+  void outlast(const std::vector<Micros>& times, std::optional<Risk> risk, bool swaps) {
+    prepare(first_);
+    if (risk == Risk::kPartition || risk == Risk::kDiskLoss) isolate();
+    if (risk == Risk::kClockOffset) fault({kClock, {hit_}, 5 * kSecond});
+    if (risk == Risk::kPartition && swaps) wait_for_election();
+    const SearchTrial later = swaps ? write_for_later(other_, hit_) : write_for_later(hit_, other_);
+    if (risk == Risk::kCrash) restart(kKill, order_);
+    if (risk == Risk::kDiskLoss) restart(kWipe, {hit_});
+    const auto probe = [&](bool queries) {
+      for (const TrialStep& step : later) {
+        if (from_.space_.types[step.op.type].is_query == queries) trial_.push_back(step);
+      }
+    };
+    Micros waited = -2 * kSecond;  // the margin
+    for (const Micros time : times) {
+      wait(time - std::exchange(waited, time));
+      probe(true);
+    }
+    probe(false);
+  }
+
   void vary(const SearchTrial& known) {
     const std::size_t changed = rng_.below(known.size() + 1);
     for (std::size_t i = 0; TrialStep step : known) {
@@ -350,6 +406,63 @@ class TrialGenerator::Builder {
     rng_.chance(0.7) ? lag_towards(node) : lag_from(node);
   }
 
+  void isolate() {
+    from_.workload_.accepted.contains(Risk::kPartition) ? lag_from(hit_) : fault({kCut, {hit_}});
+  }
+  void restart(TrialStep::Kind kind, const Side& nodes) {
+    fault({kind, nodes});
+    fault({kHeal});
+  }
+
+  // The repetitions last at most about an hour.
+  TrialStep series(std::int64_t count, bool varies) {
+    const Micros each = std::max(first_.duration, kMillisecond);
+    TrialStep step{.kind = kRun, .op = first_.op};
+    step.repeat = static_cast<std::uint32_t>(std::min(count, 1 + kLoadDurationMax / each));
+    if (varies) step.user_stride = user_stride();
+    if (varies && step.op.draws.size() > 1) step.op.draws.back().advances = true;
+    collider_.add(step.op);
+    return step;
+  }
+  static void continue_series(TrialStep& step) {
+    for (Draw& draw : step.op.draws) draw.value += draw.advances ? step.repeat : 0;
+    step.repeat = 3;
+  }
+  // Runs the first operation twice, and returns operations of every type that collide with each
+  // run. One group shares the user, and the other has different users.
+  SearchTrial write_for_later(std::uint32_t writer, std::uint32_t reader) {
+    SearchTrial later;
+    for (const bool shares_user : {false, true}) {
+      ChosenOperation write = shares_user ? collider_.next(first_.op, writer, false) : first_.op;
+      if (!from_.space_.moves_users) write.user = writer;
+      place({.kind = kRun, .op = write}, writer);
+      for (const std::uint32_t type : from_.types_) {
+        ChosenOperation op = type == write.type ? write : from_.corpus_.draw(type, rng_).op;
+        copy_draws(write.draws, op.draws);
+        op.user = shares_user ? write.user : write.user == reader ? writer : reader;
+        op.node = from_.space_.moves_users ? reader : op.user % from_.space_.nodes;
+        later.push_back({.kind = kRun, .op = op});
+      }
+    }
+    return later;
+  }
+  // The n-th draw of a range repeats the model's n-th draw of that range.
+  static void copy_draws(std::vector<Draw> model, std::vector<Draw>& draws) {
+    for (Draw& draw : draws) {
+      const auto alike = std::ranges::find_if(
+          model, [&](const Draw& one) { return one.low == draw.low && one.high == draw.high; });
+      if (alike == model.end()) continue;
+      draw.value = alike->value;
+      model.erase(alike);
+    }
+  }
+  // Replaces the sample with the cheapest one that writes, and runs its whole prelude.
+  void prepare(Corpus::Sample& sample) {
+    sample = from_.corpus_.simplest(sample.op.type);
+    if (sample.cost > 0) trial_ = sample.prelude;
+    if (!trial_.empty()) settle();
+  }
+
   // An expensive prelude is used less often.
   void replay_prelude(const Corpus::Sample& sample) {
     if (rng_.between(0, std::min<std::int64_t>(sample.cost, 400)) > 40) return;
@@ -407,7 +520,7 @@ class TrialGenerator::Builder {
   Rng& rng_;
   Collider collider_;
   Side order_;  // all nodes, shuffled
-  const Corpus::Sample first_, second_;
+  Corpus::Sample first_, second_;
   const Corpus::Sample* prepared_ = nullptr;  // its prelude has run
   std::uint32_t hit_ = 0, other_ = 0;
   SearchTrial trial_;
@@ -443,6 +556,11 @@ Micros longest_partition(const Workload& workload, const PlanOptions& plan,
   return std::max(longest, 605 * kSecond);
 }
 
+// The largest three, in ascending order.
+std::vector<std::int64_t> largest_of(const std::set<std::int64_t>& all) {
+  return {std::prev(all.end(), std::min<std::ptrdiff_t>(std::ssize(all), 3)), all.end()};
+}
+
 }  // namespace
 
 TrialGenerator::TrialGenerator(const Workload& workload, const PlanOptions& plan,
@@ -451,6 +569,7 @@ TrialGenerator::TrialGenerator(const Workload& workload, const PlanOptions& plan
       plan_(plan),
       space_(space),
       constants_(numbers_of(workload)),
+      limits_(workload.script),
       rng_(plan.seed) {
   for (std::uint32_t type = 0; type < space.types.size(); ++type) {
     if (!space.types[type].is_enabled) continue;
@@ -495,6 +614,53 @@ SearchTrial TrialGenerator::next(std::uint32_t index, std::uint32_t total) {
   }
   const std::size_t race = races_++;
   return build(race, kPatterns[race / (writers * types_.size()) % kPatterns.size()]);
+}
+
+std::vector<SearchTrial> TrialGenerator::directed(std::uint32_t index, std::uint32_t total) {
+  std::vector<SearchTrial> trials;
+  const auto add_at = [&](std::size_t percent, std::optional<Risk> risk) {
+    if (index + 1 != percent * total / 100 || (risk && workload_.accepted.contains(*risk))) return;
+    const std::vector<SearchTrial> more = directed_with(risk);
+    trials.insert(trials.end(), more.begin(),
+                  more.begin() + std::min<std::ptrdiff_t>(std::ssize(more), total / 20));
+  };
+  add_at(80, std::nullopt);
+  add_at(80, Risk::kPartition);
+  add_at(80, Risk::kCrash);
+  add_at(90, Risk::kClockOffset);
+  if (space_.minority() > 0) add_at(100, Risk::kDiskLoss);
+  return trials;
+}
+
+std::vector<SearchTrial> TrialGenerator::directed_with(std::optional<Risk> risk) {
+  std::vector<SearchTrial> trials;
+  Rng rng(plan_.seed);
+  const std::vector<Micros> periods = largest_of(limits_.periods());
+  for (std::size_t writer = 0; writer < writers_.size(); ++writer) {
+    const auto build = [&](auto pattern, const auto&... arguments) {
+      Builder builder(*this, writer, rng);
+      (builder.*pattern)(arguments...);
+      trials.push_back(builder.take());
+    };
+    const std::vector<std::int64_t> counts = largest_of(limits_.counts(writers_[writer]));
+    const std::vector<Micros> ttls = largest_of(limits_.ttls(writers_[writer]));
+    if (!risk) {
+      for (const std::int64_t count : counts) build(&Builder::race_at, count);
+      for (const Micros ttl : ttls) build(&Builder::outlast, std::vector{ttl}, risk, false);
+      if (!periods.empty()) build(&Builder::outlast, periods, risk, false);
+      continue;
+    }
+    if (!counts.empty() && (risk == Risk::kPartition || risk == Risk::kDiskLoss)) {
+      for (const bool varies : {false, true}) build(&Builder::exceed, counts.back(), *risk, varies);
+    }
+    std::set<Micros> all(periods.begin(), periods.end());
+    all.insert(ttls.begin(), ttls.end());
+    if (all.empty()) continue;
+    const std::vector<Micros> times(all.begin(), all.end());
+    if (risk == Risk::kPartition) build(&Builder::outlast, times, risk, true);
+    build(&Builder::outlast, times, risk, false);
+  }
+  return trials;
 }
 
 SearchTrial TrialGenerator::vary(const SearchTrial& known) {

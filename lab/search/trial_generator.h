@@ -10,10 +10,12 @@
 #pragma once
 
 #include <cstdint>
+#include <optional>
 #include <utility>
 #include <vector>
 
 #include "lab/search/corpus.h"
+#include "lab/search/script_limits.h"
 
 namespace capstan::lab {
 
@@ -25,12 +27,20 @@ class TrialGenerator {
   // It grows with the number of pairs.
   std::uint32_t default_trials() const;
   SearchTrial next(std::uint32_t index, std::uint32_t total);
+  // The trials that follow trial `index` and aim at the counts and times of the script. They do not
+  // change the results of next().
+  std::vector<SearchTrial> directed(std::uint32_t index, std::uint32_t total);
   // A counterexample of another level with other timing, nodes or faults.
   SearchTrial vary(const SearchTrial& known);
-  void learn(const SearchTrial& trial, const TrialRecord& result) { corpus_.learn(trial, result); }
+  void learn(const SearchTrial& trial, const TrialRecord& result) {
+    corpus_.learn(trial, result);
+    limits_.learn(result);
+  }
 
  private:
   class Builder;
+
+  std::vector<SearchTrial> directed_with(std::optional<Risk> risk);
 
   const Workload& workload_;
   const PlanOptions& plan_;
@@ -39,6 +49,7 @@ class TrialGenerator {
   std::vector<std::uint32_t> types_;    // the enabled ones
   std::vector<std::uint32_t> writers_;  // those that are no queries; all if there is none
   std::size_t races_ = 0, long_trials_ = 0;
+  ScriptLimits limits_;
   Corpus corpus_;
   Rng rng_;
 };
