@@ -81,6 +81,7 @@ enum class Mutant {
   kTimeoutIgnoresSize = 99,       // a large message is repeated as early as a small one
   kSweepDescends = 100,           // a sweep erases a change before the row that it replaced
   kJoinerImpairsFounder = 101,    // a founder gives up its vote to a peer that does not know it
+  kVoteBeforeHello = 102,         // an old copy votes before a peer can tell it of its rollback
 };
 
 struct Mutants {

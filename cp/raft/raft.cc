@@ -114,6 +114,13 @@ void Raft::step(MemberId from, const Message& message) {
     on_hello(from, message.term, *hello);
     return check_rollback(from, message.term, *hello);
   }
+  // Only the peer's Hello can reveal a rollback of this member. It is repeated if it was lost.
+  const bool is_vote = std::holds_alternative<VoteRequest>(message.body) ||
+                       std::holds_alternative<VoteReply>(message.body);
+  if (is_vote && options_.start_nonce != 0 && !hellos_.contains(from) &&
+      !Mutants::on(Mutant::kVoteBeforeHello)) {
+    return;
+  }
   if (message.term < hard_.term) return step_lower_term(from, message);
   if (message.term > hard_.term) {
     if (const VoteRequest* ask = std::get_if<VoteRequest>(&message.body)) {

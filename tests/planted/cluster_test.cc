@@ -165,6 +165,13 @@ TEST_CASE("cluster mutants: no read returns an expired orphan") {
   CHECK(expired_orphan_is_merged(false) == "");
 }
 
+TEST_CASE("cluster mutants: a member votes only after the check for a rollback") {
+  cp::Mutants::set(static_cast<int>(cp::Mutant::kVoteBeforeHello));
+  CHECK(old_copy_misses_hellos() != "");
+  cp::Mutants::set(0);
+  CHECK(old_copy_misses_hellos() == "");
+}
+
 TEST_CASE("cluster mutants: a detected rollback ends AP writes at once") {
   check_scenario_catches(node::mutants::rollback_noticed_late, old_copy_is_detected);
 }

@@ -56,4 +56,32 @@ inline std::string cluster_version_is_stored_late() {
   return stored.cluster_version == ClusterVersion::kNewest ? "" : "the version is never stored";
 }
 
+// An old copy and a lagging member are a majority, and the Hellos to the old copy are lost.
+inline std::string old_copy_misses_hellos() {
+  QuietCluster world(Mode::kCp);
+  const int leader = world.leader(), victim = (leader + 1) % 3, lagging = (leader + 2) % 3;
+  REQUIRE(leader >= 0);
+  SimNode& node = world.cluster.node(victim);
+  const auto copy = node.back_up();
+  node.crash(false);
+  node.start();
+  world.cluster.wait(2 * kSecond);
+  world.set_links(lagging, &Network::block);
+  REQUIRE(world.insist(leader, PutRequest{.key = "k", .value = "v"}));
+  world.set_links(leader, &Network::block);
+  world.set_links(lagging, &Network::unblock);
+  node.crash(false);
+  node.restore(copy);
+  world.cluster.net->drop = [=](int from, int to, const node::PeerMessage& message) {
+    const auto* raft = std::get_if<cp::Message>(&message);
+    return from == leader ||
+           (to == victim && raft != nullptr && std::holds_alternative<cp::Hello>(raft->body));
+  };
+  node.start();
+  const bool elects = world.cluster.within(5 * kSecond, [&] {
+    return world.log(victim)->raft().is_leader() || world.log(lagging)->raft().is_leader();
+  });
+  return elects ? "a leader lacks a committed write" : "";
+}
+
 }  // namespace capstan::sim
