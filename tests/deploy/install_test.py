@@ -22,7 +22,7 @@ GENERATED = {
 }
 EXAMPLES = {f"share/capstan/examples/{name}.toml" for name in ("bank", "inventory", "social-feed")}
 EXAMPLES |= {f"share/capstan/examples/{name}.lua"
-             for name in ("cart", "rate-limiter", "seats", "transfers")}
+             for name in ("cart", "rate-limiter", "seats", "transfers", "usernames")}
 EXAMPLES |= {f"share/capstan/examples/{name}" for name in (
     "node-tickets/package.json", "node-tickets/tickets.cjs", "pytest-shop/test_shop.py")}
 PACKAGED = {
