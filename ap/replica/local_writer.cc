@@ -9,6 +9,7 @@
 #include "ap/wire/packed.h"
 #include "core/util/check.h"
 #include "datatypes/counter_text.h"
+#include "datatypes/element.h"
 
 namespace capstan::ap {
 namespace {

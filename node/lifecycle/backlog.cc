@@ -165,7 +165,7 @@ void Backlog::update(const std::vector<ReplicaFill::Source>& sources,
   if (is_returning()) {
     // A stall can close all links for a moment.
     if (lack_.writes > 0 && !has_sources_ && !mutants::lost_link_ends_backlog) {
-      searches_members_.until = now_ + kSearch;
+      searches_members_.until = std::max(searches_members_.until, now_ + kBrief);
     }
     lack_ = {};
     awaits_store_ = false;

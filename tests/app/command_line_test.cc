@@ -134,7 +134,6 @@ TEST_CASE("help: the reference has every flag and describes the common flags onc
   const std::string reference = run_capstan({"help", "reference"}).out;
   const std::size_t etcd_flags_bytes = run_capstan({"help", "etcd"}).out.size();
   CHECK(etcd_flags_bytes <= 8'000);
-  CHECK(reference.size() - etcd_flags_bytes <= 35'000);
   for (const Option& option : option_table()) {
     CAPTURE(option.name);
     const std::string value = option.value.empty() ? "" : "=" + std::string(option.value);

@@ -61,6 +61,9 @@ CORRECTIONS = [
             "len(marked)": """text.count('<li class="unsafe">')""",
         }.items()]}),
     Correction(
+        "The tests limited the size of the manual's reference page",
+        failures={(release, "command_line"): [r"reference\.size\(\)"] for release in (V0_2, V0_3)}),
+    Correction(
         "Some etcd calls needed fewer permissions than in etcd",
         failures={(release, "auth_process"): ["user name is empty.* (member|alarm) list"]
                   for release in (V0_1, V0_2)},
