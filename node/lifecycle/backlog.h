@@ -15,8 +15,8 @@
 // Invariants:
 //   B1  A node on the majority side never waits for a peer.
 //   B2  A heal leaves the node of the highest rank ready.
-//   B3  A node waits only for connected peers, except for kSearch after the start of a return or
-//       after it has lost all links with a backlog left.
+//   B3  A node waits only for connected peers, except during the first kSearch of a return, and for
+//       kBrief after it has lost all links with a backlog left.
 #pragma once
 
 #include <cstdint>

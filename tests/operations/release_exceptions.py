@@ -62,7 +62,8 @@ CORRECTIONS = [
         }.items()]}),
     Correction(
         "The tests limited the size of the manual's reference page",
-        failures={(release, "command_line"): [r"reference\.size\(\)"] for release in (V0_2, V0_3)}),
+        failures={(release, "command_line"): [r"reference\.size\(\)"]
+                  for release in (V0_2, V0_3)}),
     Correction(
         "Some etcd calls needed fewer permissions than in etcd",
         failures={(release, "auth_process"): ["user name is empty.* (member|alarm) list"]

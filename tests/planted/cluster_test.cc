@@ -276,9 +276,10 @@ TEST_CASE("cluster mutants: a returning node is ready when it has its backlog") 
   check_scenario_catches(node::mutants::backlog_ignored, returns(kRestart, kDefaultKeyspace));
   check_scenario_catches(node::mutants::pause_unnoticed, returns(kPause, kDefaultKeyspace));
   check_scenario_catches(node::mutants::heal_unnoticed, returns(kPartition, kDefaultKeyspace));
-  check_scenario_catches(node::mutants::missed_keyspace_ready, returns(kPartition, kNewKeyspace));
+  check_scenario_catches(node::mutants::missed_keyspace_ready,
+                         [] { return node_returns(Mode::kCp, kPartition, kNewKeyspace); });
   check_scenario_catches(node::mutants::both_sides_wait,
-                         [] { return minorities_heal({{0}, {1}, {2}}, 3); });
+                         [] { return minorities_heal({{0, 1}, {2, 3}}, 4); });
   check_scenario_catches(node::mutants::backlog_target_moves, node_returns_under_load);
   check_scenario_catches(node::mutants::backlog_single_round, backlog_grows_during_wait);
   check_scenario_catches(node::mutants::lost_link_ends_backlog, links_drop_during_backlog);

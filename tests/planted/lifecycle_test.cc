@@ -15,6 +15,11 @@ void check_caught(bool& mutant, bool (*holds)(LifecycleCluster&)) {
   }
 }
 
+// A node that only waits for a backlog is unready, but answers requests.
+bool serves(LifecycleNode& node) {
+  return node.ready() || node.lifecycle.gate(kOnlyStore) == Lifecycle::Gate::kOpen;
+}
+
 TEST_CASE("lifecycle mutants: the founders choose the cluster version") {
   check_caught(mutants::founds_version_1, [](LifecycleCluster& cluster) {
     LifecycleNode &n1 = cluster.add_empty(1), &n2 = cluster.add_empty(2);
@@ -57,7 +62,7 @@ TEST_CASE("lifecycle mutants: the members fill each other if all records are dam
     n1.held = kAllWrites;
     cluster.link(n1, n2);
     cluster.run(5 * kSecond);
-    if (n2.ready()) return false;
+    if (serves(n2)) return false;
     n2.held = kAllWrites;
     cluster.run(kSecond);
     return n1.ready() && n2.ready() && n1.status().founding_id == n2.status().founding_id;
@@ -71,7 +76,7 @@ TEST_CASE("lifecycle mutants: a founder with a damaged record is filled again") 
     n2.held = kAllWrites;
     cluster.link(n1, n2);
     cluster.run(5 * kSecond);
-    return !n1.ready();
+    return !serves(n1);
   });
 }
 
@@ -81,7 +86,7 @@ TEST_CASE("lifecycle mutants: an old copy is rebuilt") {
     copy.held = copy.stable = {};
     cluster.link(n1, copy);
     cluster.run(5 * kSecond);
-    return !copy.ready();
+    return !serves(copy);
   });
 }
 

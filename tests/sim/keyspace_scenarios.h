@@ -459,7 +459,8 @@ inline std::string orphaned_persist_meets_inner_keyspace() {
 // The operator merges an orphan with a TTL while an inner AP keyspace takes over its key.
 inline std::string orphan_is_merged_at_cutover() {
   using enum KeyspaceRequest::Action;
-  for (Micros delay = 0; delay < 12 * kMillisecond; delay += 400) {
+  Micros cutover = 0;  // the first run measures it
+  for (Micros lead = 0; lead < 8 * kMillisecond; lead += 200) {
     QuietCluster world(Mode::kCp);
     REQUIRE(world.insist(0, QuietCluster::change(kCreate, "k/", Mode::kAp)));
     REQUIRE(world.reaches_mode(0, "k/", Mode::kAp));
@@ -476,12 +477,15 @@ inline std::string orphan_is_merged_at_cutover() {
     REQUIRE(world.insist(leader, to_cp));
     world.cluster.wait(3 * kSecond);
     world.cluster.net->drop = nullptr;
-    REQUIRE(world.insist(leader, QuietCluster::change(kCreate, "k/inner/", Mode::kAp)));
-    const auto has_reports = [&] {
-      return world.log(leader)->keyspaces().rules().of("k/inner/").copies.size() >= 2;
-    };
-    world.cluster.within(kSecond, has_reports, 100);
-    world.cluster.wait(delay);
+    world.cluster.node(leader).submit(QuietCluster::change(kCreate, "k/inner/", Mode::kAp),
+                                      [](const Reply&) {});
+    if (lead == 0) {
+      const KeyspaceRules& rules = world.log(leader)->keyspaces().rules();
+      REQUIRE(world.cluster.within(
+          5 * kSecond, [&] { return rules.of("k/inner/").mode == Mode::kAp; }, 50));
+      cutover = world.cluster.world.now();
+    }
+    world.cluster.wait(std::max<Micros>(cutover - lead - world.cluster.world.now(), 0));
     REQUIRE(world.insist(leader, QuietCluster::change(kMergeOrphans, "k/", Mode::kCp)));
     REQUIRE(world.reaches_mode(leader, "k/inner/", Mode::kAp));
     world.cluster.wait(2 * kSecond);

@@ -67,7 +67,6 @@ const Switch kSwitches[] = {
     CAPSTAN_SWITCH(ap::mutants, yes_wins),
     CAPSTAN_SWITCH(ap::mutants, expiry_is_final),
     CAPSTAN_SWITCH(ap::mutants, renewal_ignored),
-    CAPSTAN_SWITCH(ap::mutants, refusal_expires_key),
     CAPSTAN_SWITCH(node::mutants, handover_unfinished),
     CAPSTAN_SWITCH(node::mutants, backup_omits_keyspace),
     CAPSTAN_SWITCH(node::mutants, backup_omits_warnings),
