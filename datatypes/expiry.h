@@ -17,7 +17,7 @@
 
 namespace capstan {
 
-// From here on a moment never comes. An AP node keeps such a row for a while: against a moment that
+// From here on a moment never comes. An AP node keeps the row with its key: against a moment that
 // another node set at the same time, the longest life wins.
 inline constexpr std::int64_t kNever = std::int64_t{1} << 52;
 

@@ -93,7 +93,7 @@ class ReplicaData final : public EngineStore {
     if (!given) return std::nullopt;
     return given->open() ? given->ms : 0;  // a seal does not depend on the local clock
   }
-  // One that never comes stays for a while, see Requests::forget_lasting().
+  // A PERSIST stays while its key has contents; see Requests::forget_lasting().
   void set_moment(const std::string& key, std::int64_t moment) override { give(key, moment, 0); }
   void end(const std::string& name) override { wrote(replica_.end(name)); }
   const Table& table() const override { return table_; }
