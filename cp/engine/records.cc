@@ -33,6 +33,7 @@
 #include "core/util/check.h"
 #include "core/util/coding.h"
 #include "core/util/fields.h"
+#include "cp/raft/mutants.h"
 
 namespace capstan::cp {
 namespace {
@@ -104,7 +105,7 @@ struct Suffix {
   std::vector<std::uint64_t> positions;
   bool gap = false;
 
-  void add(Entry entry, std::uint64_t position) {
+  void add(Entry entry, std::uint64_t position, bool is_recovering) {
     while (!entries.empty() && entries.back().index >= entry.index) {
       entries.pop_back();
       positions.pop_back();
@@ -120,6 +121,8 @@ struct Suffix {
       entries.clear();
       positions.clear();
     }
+    // This entry has replaced those behind the gap, and the member had given up its vote.
+    if (is_recovering && !Mutants::on(Mutant::kRefilledGapImpairs)) gap = false;
     entries.push_back(std::move(entry));
     positions.push_back(position);
   }
@@ -222,7 +225,7 @@ Replayed replay(const Recovered& recovered, EntryId base, const Config& config) 
       if (upto) committed.push_back(*upto);
       if (upto && record.body) read_commit_body(*record.body, upto->index, out);
     } else if (auto entry = entry_of(record)) {
-      suffix.add(*std::move(entry), record.position);
+      suffix.add(*std::move(entry), record.position, hard && hard->standing == Standing::kImpaired);
     }
   }
   RaftState& state = out.state;

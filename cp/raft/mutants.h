@@ -82,6 +82,7 @@ enum class Mutant {
   kSweepDescends = 100,           // a sweep erases a change before the row that it replaced
   kJoinerImpairsFounder = 101,    // a founder gives up its vote to a peer that does not know it
   kVoteBeforeHello = 102,         // an old copy votes before a peer can tell it of its rollback
+  kRefilledGapImpairs = 103,      // a restart takes a refilled gap of the WAL for new damage
 };
 
 struct Mutants {

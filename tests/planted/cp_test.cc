@@ -11,6 +11,7 @@
 #include "tests/cp/engine/large_entries.h"
 #include "tests/cp/engine/lost_writes.h"
 #include "tests/cp/engine/new_witness.h"
+#include "tests/cp/engine/replaced_entries.h"
 #include "tests/cp/engine/restored_disks.h"
 #include "tests/cp/raft/returning_disk.h"
 #include "tests/cp/raft/reused_copy.h"
@@ -53,6 +54,11 @@ TEST_CASE("mutants: a member that reuses a forgotten incarnation is caught") {
 
 TEST_CASE("mutants: a witness that reports an applied write as failed is caught") {
   check_caught(cp::Mutant::kWitnessRequeues, new_witness_reports_unknown);
+}
+
+TEST_CASE("mutants: a member that uses the replaced entries of its WAL is caught") {
+  check_caught(cp::Mutant::kDeadEntriesSent, catch_up_skips_replaced_entries);
+  check_caught(cp::Mutant::kRefilledGapImpairs, recovered_member_keeps_vote);
 }
 
 TEST_CASE("mutants: an empty member that waits forever is caught") {

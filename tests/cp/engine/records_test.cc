@@ -51,6 +51,19 @@ TEST_CASE("replay: a gap between entries is damage, and nothing behind it is kep
   CHECK(got.state.entries.back().index == Index{5});
 }
 
+TEST_CASE("replay: a gap that the member has refilled does not impair it again") {
+  const FakeWal damaged = FakeWal().hard(Standing::kNormal).entries(1, 5).entries(8, 9);
+  const auto recovering = [&] { return FakeWal(damaged).hard(Standing::kImpaired); };
+  const Replayed got = recovering().entries(6, 10).hard(Standing::kNormal).with_base_at(3);
+  CHECK(!got.state.impaired);
+  CHECK(got.state.entries.back().index == Index{10});
+  // In these logs, the gap is newer than the recovery.
+  CHECK(recovering().hard(Standing::kNormal).with_base_at(3).state.impaired);
+  CHECK(recovering().entries(10, 11).hard(Standing::kNormal).with_base_at(3).state.impaired);
+  CHECK(recovering().entries(6, 7).entries(9, 9).with_base_at(3).state.impaired);
+  CHECK(FakeWal(damaged).entries(6, 10).with_base_at(3).state.impaired);
+}
+
 TEST_CASE("replay: a gap that the base covers is none, and the log goes on behind it") {
   // Installed up to 19, killed before the mark was written; went on behind 19 in the next life.
   const Replayed got =
