@@ -295,11 +295,18 @@ std::vector<int> MemberChanges::settle() {
 // may do it.
 void MemberChanges::remove_again(MemberId ghost) {
   if (open_ > 0) return;
-  ask({.action = MemberAction::kRemove, .member = ghost, .force = true},
+  // A joining node refuses, and tells the operator to use another member.
+  const SimNode& at = nodes_.at(pick());
+  if (!at.running() || at.machine()->ap_engine()->members().standing() == ap::Standing::kJoining) {
+    return;
+  }
+  ask(
+      {.action = MemberAction::kRemove, .member = ghost, .force = true},
       [this](const Reply& reply) {
         if (reply.outcome == Outcome::kOk) counters_.add("member removed again");
         lost_ = skipped_handover_ = true;
-      });
+      },
+      at.number());
 }
 
 std::vector<int> MemberChanges::settled_group() {
