@@ -31,6 +31,7 @@
   X(node, kOutcomeCommand) \
   X(node, kConflictsCommand) \
   X(node, kRestoreCommand) \
+  X(node, kImportWritesCommand) \
   X(node, kExplainCommand) \
   X(node, kHealReportCommand) \
   X(node, kLeaseCommand) \

@@ -261,8 +261,9 @@ OrExit<ApiAnswer> Cli::send(ApiCall call, bool is_write) {
   return std::unexpected(unreachable(answer, is_write));
 }
 
-OrExit<ApiAnswer> Cli::ask(RequestBody body, Micros timeout) {
+OrExit<ApiAnswer> Cli::ask(RequestBody body, Micros timeout, Epoch epoch) {
   Request request;
+  request.epoch = epoch;
   request.timeout = timeout;
   request.body = std::move(body);
   request.request_id = flags_.text("request-id");

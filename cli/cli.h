@@ -67,7 +67,7 @@ class Cli {
   OrExit<ApiAnswer> get(const std::string& path);
   // The same of /api/v1/kv, under --request-id where the command has it. `timeout` is for the
   // server; 0 selects its default.
-  OrExit<ApiAnswer> ask(RequestBody body, Micros timeout = 0);
+  OrExit<ApiAnswer> ask(RequestBody body, Micros timeout = 0, Epoch epoch = {});
   // Like ask(), but reports a reply whose outcome is not kOk as a refusal.
   OrExit<ApiAnswer> ask_ok(RequestBody body, Micros timeout = 0);
   // Like ask(), but reports a reply without a `Body` as a refusal.

@@ -1,6 +1,9 @@
 // capstan members list, add, remove, promote, update, move-leader.
 #include <algorithm>
+#include <chrono>
 #include <string>
+#include <thread>
+#include <utility>
 
 #include "cli/cli.h"
 
@@ -94,6 +97,35 @@ int add(Cli& cli, const std::string& address) {
                        (witness ? "--witness=NAME " : "") + "--initial-cluster-state=existing ...");
 }
 
+// Waits for the member to respond, so that it can hand over its AP writes. Returns an exit code if
+// the removal must not be requested.
+OrExit<void> await_member(Cli& cli, const PeerStatus& member) {
+  using Clock = std::chrono::steady_clock;
+  const auto keyspaces = cli.ask(KeyspaceRequest{});
+  if (!keyspaces) return std::unexpected(keyspaces.error());
+  const auto* list = std::get_if<KeyspacesResult>(&keyspaces->reply.body);
+  const auto has_ap_store = [](const KeyspaceRule& rule) {
+    return rule.ap_epoch() || !rule.without.empty();
+  };
+  if (list != nullptr && std::ranges::none_of(list->rules, has_ap_store)) return {};
+  if (exit_code(keyspaces->reply.outcome, keyspaces->reply.reason) == kExitNotAllowed) return {};
+  const auto start = Clock::now();
+  for (bool has_told = false;; std::this_thread::sleep_for(std::chrono::milliseconds(100))) {
+    const Micros waited = (Clock::now() - start) / std::chrono::microseconds(1);
+    const auto members = cli.members();
+    if (!members) return std::unexpected(members.error());
+    const auto seen = std::ranges::find(*members, member.id, &PeerStatus::id);
+    if (seen == members->end() || seen->self || waited >= cli.flags().micros("timeout") ||
+        (seen->reachable && seen->last_heard_ago >= 0 && seen->last_heard_ago <= waited)) {
+      return {};
+    }
+    if (!seen->reachable && !std::exchange(has_told, true)) {
+      cli.talk(member.name + " is unreachable. Waiting up to " + cli.flags().text("timeout") +
+               " for it to hand over its writes; Ctrl-C keeps it a member.");
+    }
+  }
+}
+
 // What is removed does not come back: its id is not used again.
 int remove(Cli& cli, const PeerStatus& member) {
   const std::string name = called(member);
@@ -102,6 +134,9 @@ int remove(Cli& cli, const PeerStatus& member) {
   }
   MemberChangeRequest request{.action = MemberAction::kRemove, .member = member.id};
   request.force = cli.flags().on("force");
+  if (cli.flags().source("timeout") == Source::kFlag && !member.witness && !member.name.empty()) {
+    if (const auto waited = await_member(cli, member); !waited) return waited.error();
+  }
   return carry_out(cli, request, "removed " + name + "; stop its process if it is still running");
 }
 
@@ -150,6 +185,9 @@ extern const Subcommand kMembersCommand = {
 
 Removal is permanent. CP mode applies one change at a time, before it responds.
 AP mode has no voters and allows concurrent changes.
+
+With --timeout, remove waits that long for an unreachable member that may hold
+AP writes. capstan import-writes recovers them from its directory afterwards.
 )"};
 
 }  // namespace capstan::node

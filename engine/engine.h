@@ -64,6 +64,7 @@ struct EngineConfig {
   // CP: the most WAL that is kept for a member that catches up, unless the data is larger.
   std::uint64_t log_retention_bytes = std::uint64_t{2} << 30;
   std::size_t sync_list_keys = kSyncListKeys;      // AP: listed in one turn for a full join
+  std::size_t sync_deleted_keys = kCollectedDeletesMax;  // AP: that a full sync lists
   std::size_t sync_slice_bytes = kSyncSliceBytes;  // AP: of keys and values, about
   std::size_t watch_all_max = kWatchAllMembersMax;   // AP: members; see core/util/limits.h
   std::size_t push_all_max = kDirectPushMembersMax;  // AP: the same

@@ -19,8 +19,12 @@ class OutgoingCopy final : public BackupStream {
  public:
   // `base` and `checkpoints` are valid as long as *running is true.
   OutgoingCopy(std::shared_ptr<const bool> running, const Base& base,
-               const std::uint64_t& checkpoints, std::uint64_t wanted)
-      : running_(std::move(running)), base_(base), checkpoints_(checkpoints), wanted_(wanted) {}
+               const std::uint64_t& checkpoints, std::uint64_t wanted, ClusterVersion version)
+      : running_(std::move(running)),
+        base_(base),
+        checkpoints_(checkpoints),
+        wanted_(wanted),
+        version_(version) {}
 
   std::optional<std::expected<Piece, Refusal>> next() override {
     if (!*running_) {
@@ -30,7 +34,7 @@ class OutgoingCopy final : public BackupStream {
       if (checkpoints_ < wanted_) return std::nullopt;
       Result<std::unique_ptr<BaseView>> view = base_.view();
       if (!view) return std::unexpected(Refusal{Reason::kOverloaded, view.error().context});
-      rows_ = BaseCopy::open(*std::move(view));
+      rows_ = BaseCopy::open(*std::move(view), version_);
     }
     Piece piece;
     piece.last = !rows_ || over_;
@@ -48,6 +52,7 @@ class OutgoingCopy final : public BackupStream {
   const Base& base_;
   const std::uint64_t& checkpoints_;
   std::uint64_t wanted_;
+  ClusterVersion version_;
   std::optional<BaseCopy> rows_;
   bool over_ = false;
 };
@@ -114,7 +119,8 @@ void Checkpointer::request() {
 std::unique_ptr<BackupStream> Checkpointer::open_copy() {
   if (running_.use_count() > 1) return nullptr;
   request();
-  return std::make_unique<OutgoingCopy>(running_, base_, ended_, std::max(wanted_, begun_));
+  return std::make_unique<OutgoingCopy>(running_, base_, ended_, std::max(wanted_, begun_),
+                                        config_.cluster_version());
 }
 
 // A stopping engine accepts no new writes, so its memory is bounded.

@@ -125,6 +125,23 @@ class Engine::State::Submission {
     s_.disk.defragment([] {});
     execute();
   }
+  void operator()(const ImportRequest&) {
+    if (!available(true) || !passes(s_.write_refusal(request_.body)) ||
+        !passes(s_.disk_refusal(request_.body))) {
+      return;
+    }
+    if (!s_.fenced.empty() || s_.replica.provisional().is_open() || !s_.takes_replication()) {
+      passes(Refusal{Reason::kOverloaded,
+                     "refused: " + s_.config.name +
+                         " is switching a keyspace, has reached no member since its start, or "
+                         "waits for its disk. Not applied; try again."});
+      return;
+    }
+    run_job([&s = s_] {
+      s.result.emplace().reply = s.importer.receive(std::get<ImportRequest>(s.running->body));
+      s.finish_merge();
+    });
+  }
   // Keys, leases and alarms. Requests refuses the types that AP mode does not serve.
   void operator()(const auto&) {
     if (admitted()) execute();
@@ -187,10 +204,14 @@ class Engine::State::Submission {
     Requests::Plan plan = s.requests.plan(request_.body);
     plan.at_quorum = needs_peers(request_.levels.write);
     if (plan.is_short) return finish(s.requests.execute(request_.body, plan));
+    run_job([&s, plan] { s.result.emplace(s.requests.execute(s.running->body, plan)); });
+  }
+
+  // The job reads State::running and sets State::result.
+  void run_job(auto job) {
+    State& s = s_;
     s.running.emplace(std::move(request_));
-    if (s.start_job([&s, plan] { s.result.emplace(s.requests.execute(s.running->body, plan)); })) {
-      return s.finish_running(answer_);
-    }
+    if (s.start_job(job)) return s.finish_running(answer_);
     s.jobs.then([&s, answer = std::move(answer_)]() mutable { s.finish_running(answer); });
   }
 

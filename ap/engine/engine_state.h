@@ -21,6 +21,7 @@
 #include "ap/engine/fates.h"
 #include "ap/engine/heartbeat_trigger.h"
 #include "ap/engine/held_requests.h"
+#include "ap/engine/importer.h"
 #include "ap/engine/job_queue.h"
 #include "ap/engine/level_gate.h"
 #include "ap/engine/names.h"
@@ -149,6 +150,7 @@ struct Engine::State {
   std::shared_ptr<std::size_t> ledger_bytes = std::make_shared<std::size_t>();  // of LedgerStreams
   Episodes episodes;
   FatesSearches searches{replica, table};
+  Importer importer{replica};
   RequestIds request_ids;
   Beats beats;
   HeartbeatTrigger heartbeat{beats};

@@ -111,7 +111,7 @@ Executed Requests::run(const RequestBody& body) {
         static_assert(kTraits<T>.ap == traits::kNotInAp ||
                           OneOf<T, ConflictsRequest, BooksRequest, ExplainRequest, EpisodesRequest,
                                 FatesRequest, MemberChangeRequest, SessionRequest, AuthRequest,
-                                AuthenticateRequest>,
+                                AuthenticateRequest, ImportRequest>,
                       "a request type that AP mode serves needs a handler");
         not_in_ap("refused: this request requires CP mode.");
       }};
@@ -162,6 +162,14 @@ void Requests::forget_lasting() {
   std::size_t looked_at = 0;
   const std::string from = std::exchange(lasting_from_, {});
   constexpr auto kLasting = static_cast<double>(kNever);
+  const std::int64_t now_ms = replica_.time().earliest / kMillisecond;
+  // The TTL of a value that has concurrently replaced the persisted one. It shares the row, and is
+  // written again after its deadline, so that the sweep finds it.
+  const auto other_ttl = [this](const std::string& key) -> std::optional<Moment> {
+    if (is_element(key) || mutants::persist_removes_other_ttl) return std::nullopt;
+    const std::optional<Moment> latest = latest_expiry(applicable_moments(table_, key));
+    return latest && latest->content && latest->ms < kNever ? latest : std::nullopt;
+  };
   table_.scan(Space::kOrder, from.empty() ? order_name(expiry_set(), kLasting) : from,
               order_name(expiry_set(), kLasting + 1), [&](ByteView name, ByteView) {
                 if (looked_at++ == kLastingLookedAt || rows.size() == kLastingAtOnce) {
@@ -170,6 +178,7 @@ void Requests::forget_lasting() {
                 }
                 const std::string key(read_order(name, expiry_set()).element);
                 if (is_persisted(table_, key) && !mutants::persist_collected) return true;
+                if (const auto ttl = other_ttl(key); ttl && ttl->ms > now_ms) return true;
                 const std::string row = expiry_name(key);
                 const std::optional<Cell> cell = replica_.load(row);
                 bool everywhere = true;
@@ -182,6 +191,10 @@ void Requests::forget_lasting() {
   for (const std::string& row : rows) {
     const std::string key = row.substr(expiry_set().size());
     if (reclaimer_.is_scheduled(key) || replica_.marks().awaited().contains(key)) continue;
+    if (const std::optional<Moment> ttl = other_ttl(key)) {
+      replica_.assign(row, encode_moment(*ttl));
+      continue;
+    }
     const std::optional<data::Removal> removal = data::removal_of(row);
     if (!removal || forget_beaten(*removal, row, left)) replica_.write(row, std::nullopt);
   }

@@ -3,7 +3,8 @@
 #include <string>
 #include <utility>
 
-#include "ap/replica/books.h"
+#include "ap/replica/collected_deletes.h"
+#include "ap/wire/mutants.h"
 
 namespace capstan::ap {
 namespace {
@@ -12,7 +13,7 @@ constexpr Space kSpaces[] = {Space::kCell, Space::kTally, Space::kOrder};
 
 }  // namespace
 
-std::optional<BaseCopy> BaseCopy::open(std::unique_ptr<BaseView> view) {
+std::optional<BaseCopy> BaseCopy::open(std::unique_ptr<BaseView> view, ClusterVersion version) {
   std::optional<SavedState> state;
   const Status read = view->scan(Space::kMeta, kStateName, [&](ByteView key, ByteView value) {
     if (key == kStateName) state = decode_state(value);
@@ -31,16 +32,20 @@ std::optional<BaseCopy> BaseCopy::open(std::unique_ptr<BaseView> view) {
     return false;
   });
   if (!staged || half_merged) return std::nullopt;
-  return BaseCopy(*state, BaseWalk(std::move(view), kSpaces, {}));
+  const bool lists_keys = version >= ClusterVersion::k4 && !mutants::deleted_keys_unsent;
+  const Result<DeletedKeys> deleted =
+      lists_keys ? CollectedDeletes::list_of(*view) : DeletedKeys(state->forgotten);
+  if (!deleted) return std::nullopt;
+  return BaseCopy(*state, *deleted, BaseWalk(std::move(view), kSpaces, {}));
 }
 
-BaseCopy::BaseCopy(const SavedState& state, BaseWalk rows) : rows_(std::move(rows)) {
+BaseCopy::BaseCopy(const SavedState& state, const DeletedKeys& deleted, BaseWalk rows)
+    : facts_(CollectedDeletes::rows_of(deleted)), rows_(std::move(rows)) {
   SavedState copied = state;
   copied.exposed = {};
   copied.exposed_from = {};
   copied.sound = {};
-  facts_ = {Books::all_unnamed(state.forgotten),
-            {Space::kMeta, std::string(kStateName), encode_state(copied)}};
+  facts_.push_back({Space::kMeta, std::string(kStateName), encode_state(copied)});
 }
 
 Result<bool> BaseCopy::next(std::size_t bytes, std::vector<Change>& out) {

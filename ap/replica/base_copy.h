@@ -14,6 +14,7 @@
 
 #include "ap/replica/saved_state.h"
 #include "core/storage/base_walk.h"
+#include "core/util/cluster_version.h"
 
 namespace capstan::ap {
 
@@ -21,13 +22,13 @@ class BaseCopy {
  public:
   // Nullopt: nothing was ever checkpointed there, or the checkpoint has provisional writes. Their
   // timestamps may still be lowered, so no other replica may get them.
-  static std::optional<BaseCopy> open(std::unique_ptr<BaseView> view);
+  static std::optional<BaseCopy> open(std::unique_ptr<BaseView> view, ClusterVersion version);
 
   // As BaseWalk::next(); the facts come in the last slice.
   Result<bool> next(std::size_t bytes, std::vector<Change>& out);
 
  private:
-  BaseCopy(const SavedState& state, BaseWalk rows);
+  BaseCopy(const SavedState& state, const DeletedKeys& deleted, BaseWalk rows);
 
   std::vector<Change> facts_;
   BaseWalk rows_;

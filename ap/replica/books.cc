@@ -17,16 +17,6 @@ namespace capstan::ap {
 namespace {
 
 constexpr std::size_t kLosersMax = 1'000'000;
-constexpr std::size_t kCollectedMax = 65'536;
-
-// Space::kMeta names of this file, beside those of SavedDots (prefix, actor, chunk number: bits).
-// "ap.c" + key: dot and stamp of the tombstone that was collected there. Written together with the
-// erasure of the cell, so that a crash keeps both or neither.
-constexpr ByteView kCollectedPrefix = "ap.c";
-// Stamp of the latest delete that was collected, and is not there.
-constexpr ByteView kUnnamedName = "ap.h";
-
-std::string collected_key(ByteView key) { return std::string(kCollectedPrefix).append(key); }
 
 std::string number_key(std::uint64_t number) {
   std::string key;
@@ -122,32 +112,11 @@ void Books::load() {
   old_deletes_.load(table_);
   misrouted_.load(table_);
   additions_.load(table_);
-  if (const auto stored = table_.get(Space::kMeta, kUnnamedName)) {
-    unnamed_ = {Reader(*stored).u64_be()};
-  }
-  table_.scan(Space::kMeta, kCollectedPrefix, "ap.d", [&](ByteView key, ByteView value) {
-    Reader in(value);
-    const Actor actor = read_actor(in);
-    const Sequence sequence{in.u64_be()};
-    const Stamp stamp{in.done() ? 0 : in.u64_be()};  // older data has none
-    CAPSTAN_ASSERT(in.done());
-    const std::string of(key.substr(kCollectedPrefix.size()));
-    collected_[of] = {stamp, {actor, sequence}};
-    collected_order_.push_back(of);
-    return true;
-  });
-}
-
-Change Books::all_unnamed(Stamp upto) {
-  std::string bytes;
-  put_u64_be(bytes, upto.value);
-  return {Space::kMeta, std::string(kUnnamedName), std::move(bytes)};
+  deletes_.load();
 }
 
 void Books::save() {
-  if (unnamed_ != Stamp()) {
-    table_.put(Space::kMeta, kUnnamedName, *all_unnamed(unnamed_).value);
-  }
+  deletes_.save();
   superseded_.save(table_);
   expired_.save(table_);
   merged_.save(table_);
@@ -301,34 +270,7 @@ void Books::keep_within_budget() {
 
 void Books::collected(const std::string& key, const LwwTag& tag) {
   if (of_content(key) == WriteFate::kMerged) return merged(tag.dot);
-  if (collected_.insert_or_assign(key, tag).second) collected_order_.push_back(key);
-  std::string bytes;
-  put_actor(bytes, tag.dot.actor);
-  put_u64_be(bytes, tag.dot.sequence.value);
-  put_u64_be(bytes, tag.stamp.value);
-  table_.put(Space::kMeta, collected_key(key), std::move(bytes));
-  if (collected_order_.size() > kCollectedMax) {
-    if (const auto old = collected_.extract(collected_order_.front())) {
-      old_deletes_.insert(old.mapped().dot);
-      collected_unnamed(old.mapped().stamp);
-      table_.erase(Space::kMeta, collected_key(old.key()));
-    }
-    collected_order_.pop_front();
-  }
-}
-
-std::optional<LwwTag> Books::revived(const std::string& key) {
-  const auto at = collected_.find(key);
-  if (at == collected_.end()) return std::nullopt;
-  const LwwTag tag = at->second;
-  collected_.erase(at);
-  table_.erase(Space::kMeta, collected_key(key));
-  return tag;
-}
-
-bool Books::outlived(const std::string& key, const LwwTag& tag, bool known_only) const {
-  const auto at = collected_.find(key);
-  return at == collected_.end() ? !known_only && tag.stamp <= unnamed_ : tag < at->second;
+  if (const std::optional<Dot> evicted = deletes_.add(key, tag)) old_deletes_.insert(*evicted);
 }
 
 std::vector<std::pair<std::uint64_t, Loss>> Books::losses(std::uint64_t after,
@@ -357,7 +299,7 @@ void Books::for_each_superseded(const std::function<void(const Dot&)>& visit) co
   });
 }
 void Books::for_each_collected(const std::function<void(const Dot&)>& visit) const {
-  for (const auto& [key, tag] : collected_) visit(tag.dot);
+  for (const auto& [key, tag] : deletes_.own()) visit(tag.dot);
   old_deletes_.dots().for_each(visit);
 }
 void Books::for_each_merged(const std::function<void(const Dot&)>& visit) const {

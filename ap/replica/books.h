@@ -44,7 +44,6 @@
 
 #include <array>
 #include <cstdint>
-#include <deque>
 #include <functional>
 #include <map>
 #include <optional>
@@ -54,6 +53,7 @@
 
 #include "ap/replica/additions.h"
 #include "ap/replica/cell.h"
+#include "ap/replica/collected_deletes.h"
 #include "core/api/reply.h"
 #include "core/storage/base.h"
 #include "core/storage/table.h"
@@ -142,15 +142,9 @@ class Books {
   void collected(const std::string& key, const LwwTag& tag);
   // `key` has content again: forgets its collected delete and returns it. What comes may be a later
   // write that had not seen the delete; only one that had seen it supersedes it.
-  std::optional<LwwTag> revived(const std::string& key);
-
-  // Deletes up to here were collected elsewhere: nobody has told of which keys.
-  void collected_unnamed(Stamp upto) { unnamed_ = std::max(unnamed_, upto); }
-  // The row that says so of a copy that has no books yet.
-  static Change all_unnamed(Stamp upto);
-  // `key` has no content, and a collected delete of it is later than `tag`; or may be, where it is
-  // not known any more which keys they were of. `known_only` excludes the second case.
-  bool outlived(const std::string& key, const LwwTag& tag, bool known_only) const;
+  std::optional<LwwTag> revived(const std::string& key) { return deletes_.remove(key); }
+  CollectedDeletes& deletes() { return deletes_; }
+  const CollectedDeletes& deletes() const { return deletes_; }
 
   std::uint64_t total() const { return next_ - 1; }
   std::uint64_t dropped() const { return dropped_; }
@@ -195,14 +189,12 @@ class Books {
   std::size_t body_bytes_ = 0;
   std::set<Dot> losers_;
   SavedDots superseded_{"ap.s"}, expired_{"ap.x"}, merged_{"ap.u"};
-  SavedDots old_deletes_{"ap.d"};  // that have left collected_ for want of space
+  SavedDots old_deletes_{"ap.d"};  // that have left deletes_ for want of space
   SavedDots misrouted_{"ap.v"};
   std::uint64_t last_misrouted_ = 0;  // the number of its entry, since the start
   Additions additions_;
   bool additions_settled_ = false;
-  std::map<std::string, LwwTag> collected_;
-  std::deque<std::string> collected_order_;
-  Stamp unnamed_;  // of the latest collected delete that is not in collected_
+  CollectedDeletes deletes_{table_};
 };
 
 }  // namespace capstan::ap

@@ -175,7 +175,7 @@ void Rebuild::restore_register(const std::string& row, const Cell& salvaged) {
   const std::optional<Cell> now = cells_.load(key);
   const bool occupied = now && now->has_register();
   Cell collected;
-  collected.tag.stamp = stability_.forgotten();
+  collected.tag.stamp = cells_.books().deletes().until(key, false);
   collected.deletes = true;
   const Cell& rival = occupied ? *now : collected;
   const bool is_restored =  // by another replica

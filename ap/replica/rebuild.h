@@ -5,8 +5,8 @@
 // dots. It takes the place that the original would have had:
 //
 //   register   The old timestamp decides. If the key is absent, the timestamp must be later than
-//              every collected tombstone. Otherwise the value goes to the conflict log. It keeps
-//              its TTL.
+//              its collected deletes. Otherwise the value goes to the conflict log. It keeps its
+//              TTL.
 //   counter    A salvaged reset is repeated first, for the increments that it had seen. The
 //              salvaged slot is then merged. No replica collects a reset until then
 //              (Stability::collect). An uncertain amount goes to the conflict log.

@@ -92,13 +92,7 @@ void RemoteApplier::receive(const std::vector<SyncSlice>& parts, const SyncProgr
         .vector = part.vector, .trimmed = part.trimmed, .forgotten = part.forgotten};
     const bool ends_read = &part == &parts.back(), ends_sync = ends_read && part.last;
     if (ends_sync) context.cover = progress.first_vector;
-    if (ends_read && progress.listing) context.drops = find_collected(parts, *progress.listing);
-    for (std::size_t b = 0; ends_sync && progress.listing && b < kBuckets; ++b) {
-      const auto bucket = static_cast<Bucket>(b);
-      VersionVector theirs = progress.vector;
-      if (progress.ahead.contains(bucket)) theirs.join(progress.ahead.at(bucket));
-      stale_.find_local(bucket, theirs, part.forgotten, context.drops);
-    }
+    if (ends_read && progress.listing) context.drops = find_collected(parts, progress);
     stale_.find_incoming(part, context.drops);
     std::ranges::sort(context.drops);
     journal_.log_data(head_of_slice(context), part.packed);
@@ -110,9 +104,9 @@ void RemoteApplier::receive(const std::vector<SyncSlice>& parts, const SyncProgr
 }
 
 // Finds the local writes that the sender has seen but omits from a whole bucket. They were deleted
-// there, and the tombstone has been collected.
+// there, and the tombstone has been collected. It also finds the stale writes among the others.
 KeyDots RemoteApplier::find_collected(const std::vector<SyncSlice>& parts,
-                                      const KeyListing& listing) const {
+                                      const SyncProgress& progress) const {
   KeyDots out;
   std::set<Bucket> whole;
   std::set<std::uint64_t> differing;
@@ -128,7 +122,7 @@ KeyDots RemoteApplier::find_collected(const std::vector<SyncSlice>& parts,
   const SyncSlice& last = parts.back();
   for (const Bucket bucket : whole) {
     const BucketContext seen{last.vector, find_ahead(last.ahead, bucket)};
-    for (const std::string& key : listing.keys(bucket)) {
+    for (const std::string& key : progress.listing->keys(bucket)) {
       const auto at = sent.find(key);
       const CellState* theirs = at == sent.end() ? nullptr : at->second;
       if (theirs == nullptr && last.compared && !differing.contains(xxh3(key))) continue;
@@ -140,7 +134,11 @@ KeyDots RemoteApplier::find_collected(const std::vector<SyncSlice>& parts,
                           (dot == cell->tag.dot ? bool(theirs->dot)
                                                 : theirs->counter.find(dot.actor) != nullptr ||
                                                       theirs->siblings.find(dot) != nullptr);
-        if (!held && seen.covers(dot)) out.emplace_back(key, dot);
+        if (held) return;
+        if (seen.covers(dot) ||
+            (dot == cell->tag.dot && stale_.is_stale(key, *cell, *progress.deleted))) {
+          out.emplace_back(key, dot);
+        }
       });
       const Counter* other = theirs == nullptr ? nullptr : &theirs->counter;
       StaleWrites::find_slots(key, cell->counter, other, seen, out);
@@ -190,7 +188,9 @@ void RemoteApplier::apply(const SyncSlice& slice, const SliceContext& context) {
   for (const auto& [key, dot] : context.drops) drop(key, dot, sender(bucket_of(key))(dot));
   causal_.add(slice, context.vector, context.cover);
   stability_.raise_horizon(context.trimmed, context.forgotten);
-  if (slice.full) cells_.books().collected_unnamed(context.forgotten);
+  if (slice.last && !mutants::deleted_keys_ignored) {
+    cells_.books().deletes().merge(*deleted_keys_of(slice));
+  }
 }
 
 // Removes one write from a cell. The sender has either deleted it, or it is stale.

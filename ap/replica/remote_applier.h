@@ -25,6 +25,7 @@ struct SyncProgress {
   VersionVector first_vector;  // the complete session covers this
   VersionVector vector;        // the latest
   std::map<Bucket, VersionVector> ahead;
+  std::shared_ptr<const DeletedKeys> deleted = {};  // required with `listing`
   std::shared_ptr<KeyListing> listing;  // the local keys at the start of a full sync, or null
 };
 
@@ -71,7 +72,7 @@ class RemoteApplier {
 
   void deliver(Delta& delta);
   void drain_buffer();
-  KeyDots find_collected(const std::vector<SyncSlice>& parts, const KeyListing& listing) const;
+  KeyDots find_collected(const std::vector<SyncSlice>& parts, const SyncProgress& progress) const;
   bool lacks_value(const CellState& state) const;
   void drop(const std::string& key, const Dot& dot, bool sender_saw);
   void merge(Bucket bucket, const std::string& key, Cell&& incoming, const Sender& sender);

@@ -370,4 +370,9 @@ void Replica::receive(MemberId from, SyncSlice slice) {
   client_.receive(std::move(slice));
 }
 
+SyncClient::Import Replica::import(SyncSlice slice) {
+  check_actor(slice.vector);
+  return client_.import(std::move(slice));
+}
+
 }  // namespace capstan::ap

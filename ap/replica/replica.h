@@ -133,6 +133,7 @@ class Replica {
   void receive(MemberId from, Sketch sketch);
   void receive(MemberId from, SyncSlice slice);
   void receive(MemberId from, const SyncRefused& refused) { client_.receive(from, refused); }
+  SyncClient::Import import(SyncSlice slice);
   // Whether the peer is directly reachable, as far as membership knows.
   void peer_heard(MemberId peer, bool direct);
 

@@ -20,7 +20,10 @@
 //   "ap.g"                            Membership. Value: members
 //   "ap.c", key                       Up to 65,536 collected tombstones. Value: actor,
 //                                     be64 sequence, be64 HLC (absent in older data)
-//   "ap.h"                            Newest collected tombstone not in "ap.c". Value: be64 HLC
+//   "ap.h"                            Newest collected tombstone whose key is unknown.
+//                                     Value: be64 HLC
+//   "ap.i"                            Tombstones that peers have collected (cluster version 4).
+//                                     Value: deleted keys (ap/wire/deleted_keys.cc)
 //   "ap.s", "ap.x", "ap.u" or "ap.d", actor, be64 block
 //                                     Writes that were superseded, expired,
 //                                     merged and since removed, or evicted from "ap.c".

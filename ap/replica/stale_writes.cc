@@ -20,14 +20,28 @@ bool is_partly_seen(const CounterSlot& slot, const BucketContext& seen) {
 }  // namespace
 
 // A current actor needs no check, because of ap/replica/exposed_writes.h.
+bool StaleWrites::undoes_delete(const LwwTag& write, Stamp deleted_until) const {
+  return deleted_until != Stamp() && write.stamp <= deleted_until &&
+         stability_.is_retired(write.dot.actor) && !mutants::outlived_return;
+}
+
+bool StaleWrites::is_stale(const std::string& key, const Cell& local,
+                           const DeletedKeys& theirs) const {
+  const Dot& dot = local.tag.dot;
+  const bool was_stable = stability_.trimmed().covers(dot) && !mutants::stable_write_discarded;
+  return !local.deletes && !exposed_.dots().covers(dot) &&
+         undoes_delete(local.tag, theirs.until(key, was_stable));
+}
+
 void StaleWrites::find_incoming(const SyncSlice& slice, KeyDots& out) const {
   if (mutants::outlived_return) return;
   const bool sender_saw_deletes =
       slice.vector.covers(stability_.trimmed()) && !mutants::surviving_write_discarded;
   for (const CellState& state : slice.cells) {
     const BucketContext seen = causal_.context(bucket_of(state.key));
-    const bool is_old = state.dot && !state.deletes && state.stamp <= stability_.forgotten() &&
-                        stability_.is_retired(state.dot.actor) && !seen.covers(state.dot);
+    const LwwTag write{state.stamp, state.dot};
+    const bool is_old = state.dot && !state.deletes &&
+                        undoes_delete(write, stability_.forgotten()) && !seen.covers(state.dot);
     const bool continues = std::ranges::any_of(
         state.counter.slots(), [&](const CounterSlot& slot) { return is_partly_seen(slot, seen); });
     if (!is_old && !continues) continue;
@@ -36,9 +50,9 @@ void StaleWrites::find_incoming(const SyncSlice& slice, KeyDots& out) const {
     const bool was_stable =
         (slice.trimmed.covers(state.dot) || stability_.trimmed().covers(state.dot)) &&
         !mutants::stable_write_discarded;
-    const bool known_deletes_only = sender_saw_deletes || was_stable;
+    const bool listed_only = sender_saw_deletes || was_stable;
     if (is_old && (!cell || !cell->has_register()) &&
-        cells_.books().outlived(state.key, {state.stamp, state.dot}, known_deletes_only)) {
+        undoes_delete(write, cells_.books().deletes().until(state.key, listed_only))) {
       out.emplace_back(state.key, state.dot);
     }
     find_slots(state.key, state.counter, cell ? &cell->counter : nullptr, seen, out);
@@ -52,21 +66,6 @@ void StaleWrites::find_slots(const std::string& key, const Counter& counter, con
   for (const CounterSlot& slot : counter.slots()) {
     const bool held = other != nullptr && other->find(slot.actor) != nullptr;
     if (!held && is_partly_seen(slot, theirs)) out.emplace_back(key, slot.dot());
-  }
-}
-
-void StaleWrites::find_local(Bucket bucket, const VersionVector& theirs, Stamp forgotten,
-                             KeyDots& out) const {
-  if (mutants::outlived_return) return;
-  std::vector<std::string> keys;
-  cells_.index().missing(bucket, theirs, keys);
-  for (const std::string& key : keys) {
-    const std::optional<Cell> cell = cells_.load(key);
-    const LwwTag& tag = cell->tag;
-    if (!tag.dot || cell->deletes || tag.stamp > forgotten || theirs.covers(tag.dot)) continue;
-    if (stability_.is_retired(tag.dot.actor) && !exposed_.dots().covers(tag.dot)) {
-      out.emplace_back(key, tag.dot);
-    }
   }
 }
 

@@ -5,20 +5,19 @@
 // have deleted the key and collected the tombstone. The write would lose where the tombstone
 // remains and win where it is gone, although the vectors are equal.
 //
-// A register write is therefore refused if its actor is retired, it is older than a collected
-// tombstone, and the key has no register. It goes to the conflict log, from where it can be
-// restored. The key is deleted again, so that all replicas agree. The ledger knows the recently
-// deleted keys, and a write to any other key is accepted. Either side of a sync can notice first:
+// A register write is therefore refused if its actor is retired, the other replica has no register
+// for its key, and that replica may have collected a later delete of the key. The write goes to the
+// conflict log, from where it can be restored. The key is deleted again, so that all replicas
+// agree. Either side of a sync can notice first, and both apply the same rule:
 //
-//   the receiver of the write, by its own GC horizon
-//   the holder of the write, at the end of a full sync, by the other side's horizon
+//   the receiver of the write, by its own list of deleted keys (ap/replica/collected_deletes.h)
+//   the holder of the write, by the list that the other side sends with a full sync
 //
-// The holder does not know the deleted keys, so it would discard every older write. The side with
-// the later horizon therefore pulls before it serves a full sync (Stability::must_pull_first).
+// A delete that has left the list can concern any key. It does not count against a write whose
+// holder has seen it, or a write that all members once had.
 //
-// A full sync transfers the horizon without the deleted keys. A receiver with such a horizon
-// accepts the write if the sender has seen every collected delete, because it has survived them.
-// It also accepts a write that all members once had, because it has then lost that write itself.
+// Before cluster version 4, a full sync lists no keys. The side with the later GC horizon then
+// pulls before it serves one (Stability::must_pull_first).
 //
 // The same applies to an actor's counter slot that others have partly seen, reset and collected,
 // because the amount that they reset is unknown. A slot without a sum, as in a set, stays present.
@@ -44,11 +43,10 @@ class StaleWrites {
         stability_(stability),
         writer_(writer) {}
 
+  // Whether the local register is stale. The other side has not seen it, and has none for the key.
+  bool is_stale(const std::string& key, const Cell& local, const DeletedKeys& theirs) const;
   // These append the stale writes to `out`.
   void find_incoming(const SyncSlice& slice, KeyDots& out) const;
-  // The other side has seen `theirs` of this bucket, and has collected tombstones up to
-  // `forgotten`.
-  void find_local(Bucket bucket, const VersionVector& theirs, Stamp forgotten, KeyDots& out) const;
   // The other side has seen `theirs` and holds `other`, which can be null.
   static void find_slots(const std::string& key, const Counter& counter, const Counter* other,
                          const BucketContext& theirs, KeyDots& out);
@@ -59,6 +57,7 @@ class StaleWrites {
   void write_deletes();
 
  private:
+  bool undoes_delete(const LwwTag& write, Stamp deleted_until) const;
   void log_loss(const std::string& key, const LwwTag& tag, const std::string& value);
 
   Journal& journal_;

@@ -16,6 +16,7 @@ constexpr std::uint64_t kAheadTicks = 50;    // for buckets that stay ahead at a
 // A silent session restarts and keeps its coverage. The timeout doubles until a slice arrives, so
 // that a slow disk cannot cause endless restarts.
 constexpr std::uint64_t kSyncTimeoutTicksMax = 240;
+constexpr std::uint64_t kImportTimeoutTicks = 500;
 
 }  // namespace
 
@@ -85,7 +86,27 @@ bool SyncClient::lacks_relayed(const VersionVector& theirs) const {
   });
 }
 
+SyncClient::Import SyncClient::import(SyncSlice slice) {
+  const bool begins = slice.number == 0 && slice.first_bucket == 0;
+  if (!begins && !expects({}, slice)) return Import::kInterrupted;
+  if (begins && ((session_ && session_->peer) || stage_.is_complete())) return Import::kBusy;
+  if (!begins) session_->active_tick = ticks_;
+  if (paused_ || cells_.table().bytes() > options_.table_bytes_max) return Import::kBusy;
+  if (begins) {
+    session_ = Session();
+    session_->id = slice.session;
+    session_->requested = true;
+  }
+  receive(std::move(slice));
+  return Import::kTaken;
+}
+
 void SyncClient::consider_start() {
+  if (session_ && !session_->peer) {
+    if (ticks_ - session_->active_tick <= kImportTimeoutTicks || mutants::import_never_ends) return;
+    session_.reset();
+    stage_.discard();
+  }
   if (session_) {
     if (ticks_ - session_->active_tick <= timeout_ticks_) return;
     timeout_ticks_ = std::min(2 * timeout_ticks_, kSyncTimeoutTicksMax);
@@ -201,12 +222,14 @@ void SyncClient::receive(SyncSlice slice) {
     for (const auto& [actor, upto] : progress.first_vector.entries()) causal_.add(Dot{actor, upto});
   }
   if (last) return finish();
+  if (!session.peer) return;
   ++session.owed;
   request_more();
 }
 
 void SyncClient::accept(std::vector<SyncSlice> parts) {
   if ((parts.back().last && !session_->staged) || mutants::slices_unstaged) {
+    session_->progress.deleted = deleted_keys_of(parts.back());
     return applier_.receive(parts, session_->progress);
   }
   if (!std::exchange(session_->staged, true)) stage_.discard();
@@ -225,6 +248,7 @@ void SyncClient::request_more() {
 
 void SyncClient::finish() {
   const MemberId peer = session_->peer;
+  if (!peer) return session_.reset();
   peers_.correct_vector(peer, session_->progress.vector);
   session_.reset();
   lags_.at(peer).missing.reset();

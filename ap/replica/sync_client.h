@@ -59,6 +59,11 @@ class SyncClient {
   // Returns true if `more` is a keep-alive for this client's session.
   bool keep_alive(MemberId from, const SyncMore& more);
 
+  // Takes the next slice of a sync that a client sends (ap/engine/importer.h). Its session has no
+  // peer. Any result but kTaken leaves the data unchanged.
+  enum class Import : std::uint8_t { kTaken, kBusy, kInterrupted };
+  Import import(SyncSlice slice);
+
  private:
   struct Lag {
     bool reconnected = false;              // its next heartbeat can start a sync at once

@@ -42,7 +42,8 @@ bool SyncServer::serves_full_sync() const {
 
 void SyncServer::receive(MemberId from, const SyncRequest& request) {
   using Why = SyncRefused::Why;
-  if (exposed_.held_back_from(from) || stability_.must_pull_first(from, request.vector)) {
+  if (exposed_.held_back_from(from) || (options_.cluster_version() < ClusterVersion::k4 &&
+                                        stability_.must_pull_first(from, request.vector))) {
     return journal_.send_sync(from, SyncRefused{request.session, Why::kUnknownSession});
   }
   if (!request.full && !request.vector.covers(stability_.trimmed()) && !mutants::no_horizon) {
@@ -178,6 +179,11 @@ void SyncServer::take_snapshot(Session& session) {
   session.ahead = causal_.ahead();
   session.trimmed = stability_.trimmed();
   session.forgotten = stability_.forgotten();
+  if (session.request.full && options_.cluster_version() >= ClusterVersion::k4 &&
+      !mutants::deleted_keys_unsent) {
+    session.deleted =
+        std::make_shared<DeletedKeys>(cells_.books().deletes().list(options_.deleted_keys_max));
+  }
   for (std::size_t b = 0; b < kBuckets; ++b) {
     session.whole[b] = needs_whole(session.request, static_cast<Bucket>(b));
   }
@@ -267,7 +273,10 @@ SyncSlice SyncServer::next_slice(Session& session) {
   slice.unfinished = session.in_bucket;
   slice.end_bucket = session.next_bucket;
   slice.last = session.next_bucket == kBuckets;
-  if (slice.last) slice.forgotten = session.forgotten;
+  if (slice.last) {
+    slice.forgotten = session.forgotten;
+    slice.deleted = session.deleted;
+  }
   return slice;
 }
 

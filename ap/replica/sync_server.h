@@ -77,6 +77,7 @@ class SyncServer {
     VersionVector vector, trimmed;
     AheadVectors ahead;
     Stamp forgotten;
+    std::shared_ptr<const DeletedKeys> deleted;
     std::bitset<kBuckets> whole;  // the buckets that are sent whole
 
     // For a full sync only.

@@ -165,6 +165,7 @@ void SyncStage::clear() {
   keys_.clear();
   small_reads_ = large_reads_ = {};
   listing_.reset();
+  last_ = SyncSlice();
 }
 
 // ---- Receiving ----------------------------------------------------------------------------------
@@ -233,6 +234,7 @@ void SyncStage::add(std::vector<SyncSlice> parts, const SyncProgress& progress) 
     last_.full = read.full;
     last_.vector = read.vector;
     last_.forgotten = read.forgotten;
+    last_.deleted = read.deleted;
     promised_ = progress.first_vector;
     phase_ = mutants::publish_before_checkpoint ? Phase::kPublishing : Phase::kComplete;
   }
@@ -330,6 +332,7 @@ void SyncStage::publish() {
 std::size_t SyncStage::merge_bucket(Bucket bucket) {
   SyncProgress progress;
   progress.listing = listing_;
+  if (listing_) progress.deleted = deleted_keys_of(last_);
   std::vector<SyncSlice> parts;
   std::size_t bytes = 0;
   const std::uint32_t count = std::exchange(pieces_[bucket], 0);
@@ -349,10 +352,8 @@ std::size_t SyncStage::merge_bucket(Bucket bucket) {
 
 void SyncStage::finish() {
   CAPSTAN_ASSERT(keys_.empty());
-  const SyncProgress progress{.first_vector = promised_,
-                              .vector = last_.vector,
-                              .ahead = {last_.ahead.begin(), last_.ahead.end()},
-                              .listing = last_.full ? listing_ : nullptr};
+  SyncProgress progress;
+  progress.first_vector = promised_;
   last_.trimmed = trimmed_;
   last_.packed = shared_bytes(pack_slice(last_));
   applier_.receive({last_}, progress);

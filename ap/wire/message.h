@@ -17,11 +17,13 @@
 
 #include <algorithm>
 #include <cstdint>
+#include <memory>
 #include <string>
 #include <utility>
 #include <variant>
 #include <vector>
 
+#include "ap/wire/deleted_keys.h"
 #include "ap/wire/group.h"
 #include "ap/wire/sketch.h"
 #include "core/util/hash.h"
@@ -202,9 +204,17 @@ struct SyncSlice {
   // Below it the sender has forgotten what changed when; empty: as in the slice before.
   VersionVector trimmed;
   Stamp forgotten;  // as in its beat; with the last, when all that was forgotten is covered
+  // With the last slice of a full sync, from cluster version 4.
+  std::shared_ptr<const DeletedKeys> deleted;
   std::vector<CellState> cells;
   SharedBytes packed;  // as Delta::packed
 };
+
+// The collected deletes that the last slice of a sync reports. An older server names no keys.
+inline std::shared_ptr<const DeletedKeys> deleted_keys_of(const SyncSlice& last) {
+  if (last.deleted) return last.deleted;
+  return std::make_shared<DeletedKeys>(last.full ? last.forgotten : Stamp());
+}
 
 struct SyncRefused {
   enum class Why : std::uint8_t {

@@ -54,6 +54,12 @@ CAPSTAN_AP_MUTANT(publish_before_checkpoint);  // I10 a crash can lose the rest 
 CAPSTAN_AP_MUTANT(surviving_write_discarded);  // I9  a write that survived all deletes is stale
 CAPSTAN_AP_MUTANT(stable_write_discarded);     // I9  so is a write that all members once had
 CAPSTAN_AP_MUTANT(horizon_sent_first);         // I9  an unrelated delete makes a write stale
+CAPSTAN_AP_MUTANT(deleted_keys_unsent);        // a full sync carries only the GC horizon
+CAPSTAN_AP_MUTANT(deleted_keys_ignored);       // I9  its receiver does not keep the deleted keys
+CAPSTAN_AP_MUTANT(import_skips_writes);        // an import covers deletes that it does not carry
+CAPSTAN_AP_MUTANT(member_imported);            // an import brings the writes of a current member
+CAPSTAN_AP_MUTANT(future_write_imported);      // an import spreads the time of a wrong clock
+CAPSTAN_AP_MUTANT(import_never_ends);          // an abandoned import blocks all syncs
 CAPSTAN_AP_MUTANT(forgotten_member_ignored);   // a full member that no peer lists stays outside
 CAPSTAN_AP_MUTANT(eviction_skips_log);         // an unreachable voter is removed before Raft knows
 CAPSTAN_AP_MUTANT(joiner_admits_anyone);       // a node adds itself through a joining member
@@ -73,6 +79,7 @@ CAPSTAN_AP_MUTANT(hidden_rows_uncompared);        // it leaves such rows on an o
 CAPSTAN_AP_MUTANT(overtaking_write_expires);  // a half-merged sync leaves an old TTL in force
 CAPSTAN_AP_MUTANT(marks_salvaged);                // a rebuilt replica repeats its old marks
 CAPSTAN_AP_MUTANT(persist_collected);  // an old copy can expire a key that has lost its TTL
+CAPSTAN_AP_MUTANT(persist_removes_other_ttl);  // collecting a PERSIST removes a concurrent TTL
 CAPSTAN_AP_MUTANT(next_window_overrules);  // a TTL that was set after an expiry undoes it
 CAPSTAN_AP_MUTANT(awaited_key_unsealed);  // its expired renewal removes later writes
 CAPSTAN_AP_MUTANT(answer_stays_unanswered);  // a replica waits for contents that no peer has

@@ -34,9 +34,11 @@
 //               32 discards lost additions), time, b key, [unless flag 1 or 4: b value],
 //               [flag 2: counter], [flag 32: dot of the removal that won]
 //   chunk     = u8 format 2, u64 session, u32 run, v number, v first bucket, v end bucket,
-//               u8 flags (1 unfinished, 2 last, 4 full, 8 compared), b buckets sent whole,
+//               u8 flags (1 unfinished, 2 last, 4 full, 8 compared, 16 deleted keys),
+//               b buckets sent whole,
 //               [flag 8: sorted list(u64 XXH3-64 of a divergent key)], vector, ahead,
-//               vector trimmed, [flag 2: horizon], list(actor), list(item)
+//               vector trimmed, [flag 2: horizon], [flag 16: deleted keys (deleted_keys.cc)],
+//               list(actor), list(item)
 //   item      = [v 2A + more, counter], [v 2(A + 1) + more, siblings], then register or only b key
 //   register  = v 2 * actor index + tombstone, s sequence minus that actor's previous one, time,
 //               b key, [unless tombstone: b value]
@@ -381,7 +383,8 @@ std::string pack_slice(const SyncSlice& slice) {
   put_varint(out, slice.first_bucket);
   put_varint(out, slice.end_bucket);
   put_u8(out, static_cast<std::uint8_t>((slice.unfinished ? 1 : 0) | (slice.last ? 2 : 0) |
-                                        (slice.full ? 4 : 0) | (slice.compared ? 8 : 0)));
+                                        (slice.full ? 4 : 0) | (slice.compared ? 8 : 0) |
+                                        (slice.deleted ? 16 : 0)));
   put_bytes(out, std::string(slice.whole_buckets.begin(), slice.whole_buckets.end()));
   if (slice.compared) {
     put_varint(out, slice.differing.size());
@@ -391,6 +394,7 @@ std::string pack_slice(const SyncSlice& slice) {
   put_ahead(out, slice.ahead);
   put_vector(out, slice.trimmed);
   if (slice.last) put_u64(out, slice.forgotten.value);
+  if (slice.deleted) slice.deleted->put(out);
   put_varint(out, actors.size());
   std::uint64_t number = 0;
   for (auto& [actor, index] : actors) {
@@ -441,7 +445,7 @@ Result<SyncSlice> unpack_slice(SharedBytes bytes) {
   slice.first_bucket = static_cast<std::uint16_t>(first);
   slice.end_bucket = static_cast<std::uint16_t>(end);
   const std::uint8_t flags = in.u8();
-  if (flags > 15) in.reject();
+  if (flags > 31) in.reject();
   slice.unfinished = (flags & 1) != 0;
   slice.last = (flags & 2) != 0;
   slice.full = (flags & 4) != 0;
@@ -461,6 +465,8 @@ Result<SyncSlice> unpack_slice(SharedBytes bytes) {
   slice.ahead = read_ahead(in);
   slice.trimmed = read_vector(in);
   if (slice.last) slice.forgotten = read_stamp(in);
+  if ((flags & 16) != 0) slice.deleted = std::make_shared<DeletedKeys>(DeletedKeys::read(in));
+  if (slice.deleted && !(slice.last && slice.full)) in.reject();
   const std::uint64_t actor_count = in.varint();
   if (actor_count > kActorsMax || !in.plausible(actor_count, 9)) in.reject();
   std::vector<Actor> actors;

@@ -376,6 +376,12 @@ struct EpisodesResult {
   std::vector<Episode> episodes;  // the latest, oldest first
 };
 
+struct ImportResult {
+  // Encoded version vectors: the writes that are durable on this node, and on every member.
+  std::string held = {}, replicated = {};
+  std::uint64_t conflicts = 0;  // ever recorded in this node's conflict log
+};
+
 // A reply is handed on many times on its way, and this one is four times as large as all others.
 using BoxedStatus = std::shared_ptr<StatusResult>;
 
@@ -385,7 +391,7 @@ using ReplyBody =
                  LeaseGrantResult, LeaseRevokeResult, LeaseKeepAliveResult, LeaseTimeToLiveResult,
                  LeasesResult, MoveLeaderResult, DefragmentResult, AlarmResult, MemberChangeResult,
                  AuthResult, AuthenticateResult, OutcomeResult, SessionResult, ExplainResult,
-                 EpisodesResult, FatesResult, KeyspacesResult>;
+                 EpisodesResult, FatesResult, KeyspacesResult, ImportResult>;
 
 // nullptr: it is something else.
 inline StatusResult* status_in(const ReplyBody& body) {

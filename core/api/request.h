@@ -314,6 +314,16 @@ struct FatesRequest {
   std::vector<WriteRange> writes;
 };
 
+// One piece of the writes in another data directory (AP, ap/engine/importer.h). A request without
+// bytes only asks for the result.
+struct ImportRequest {
+  Number<ImportRequest> session = {};
+  std::uint64_t number = 0;  // of the piece in its session
+  std::string bytes = {};
+  bool ends_chunk = false;
+  std::string omitted = {};  // an encoded version vector that the replica must cover
+};
+
 // What a client takes along from node to node (AP mode, ap/engine/sessions.h). Answered once all of it
 // holds at this node, or when the time is over, with what does.
 struct SessionRequest {
@@ -333,7 +343,7 @@ using RequestBody =
                  LeaseTimeToLiveRequest, LeasesRequest, MoveLeaderRequest, DefragmentRequest,
                  AlarmRequest, MemberChangeRequest, AuthRequest, AuthenticateRequest,
                  OutcomeRequest, SessionRequest, ExplainRequest, EpisodesRequest, FatesRequest,
-                 KeyspaceRequest, KeyspaceStep>;
+                 KeyspaceRequest, KeyspaceStep, ImportRequest>;
 
 // One entry for each type of RequestBody. A type without an entry does not compile.
 namespace traits {
@@ -373,6 +383,7 @@ CAPSTAN_REQUEST(EpisodesRequest, kReads, kGroup, kLogin, kNotInCp, kInAp, kOther
 CAPSTAN_REQUEST(FatesRequest, kReads, kGroup, kLogin, kNotInCp, kInAp, kOther);
 CAPSTAN_REQUEST(KeyspaceRequest, kMayWrite, kRaftLog, kByAction, kCpLocal, kNotInAp, kOther);
 CAPSTAN_REQUEST(KeyspaceStep, kWrites, kGroup, kRoot, kCpQuorum, kNotInAp, kOther);
+CAPSTAN_REQUEST(ImportRequest, kAddsData, kGroup, kRoot, kNotInCp, kInAp, kOther);
 #undef CAPSTAN_REQUEST
 }  // namespace traits
 

@@ -676,6 +676,21 @@ void fields(Io& io, Is<FatesResult> auto& r) {
   }
 }
 
+inline Post route(Type<ImportRequest>) { return {"import"}; }
+void fields(auto& io, Is<ImportRequest> auto& r) {
+  io.optional("import_id", r.session, kId);
+  io.optional("number", r.number);
+  io.optional("bytes", r.bytes, kBytes);
+  io.optional("ends_chunk", r.ends_chunk);
+  io.optional("omitted", r.omitted, kBytes);
+}
+constexpr std::string_view type_name(Type<ImportResult>) { return "import"; }
+void fields(auto& io, Is<ImportResult> auto& r) {
+  io.field("held", r.held, kBytes);
+  io.field("replicated", r.replicated, kBytes);
+  io.field("conflicts", r.conflicts);
+}
+
 // ---- Users and roles ----------------------------------------------------------------------------
 
 inline Post route(Type<AuthenticateRequest>) { return {"authenticate"}; }

@@ -10,6 +10,7 @@ namespace {
 
 constexpr std::string_view kClientCommands =
     "put get del list watch backup incr redis txn compact lease outcome conflicts restore explain "
+    "import-writes "
     "heal-report status top members keyspace switch-mode auth user role lab plan";
 constexpr std::string_view kLogIn = "clients -status -top -lab -plan serve";
 constexpr std::string_view kKeyCommands = "put get del list incr redis txn lease";
@@ -143,8 +144,8 @@ constexpr Option kOptions[] = {
     {"log-level", kText, "debug|info|warn|error|off", "info", "", "minimum server log level",
      "serve", true},
     {"log-format", kText, "text|json", "text", "", "format of the server log", "serve", true},
-    {"log-outputs", kText, "TARGET,...", "stderr", "",
-     "server log: stderr, stdout or files", "serve", true},
+    {"log-outputs", kText, "TARGET,...", "stderr", "", "server log: stderr, stdout or files",
+     "serve", true},
 
     // put, get, del and those that ask
     {"prefix", kSwitch, "", "", "", "select all keys that start with KEY", "get del watch role"},
@@ -184,7 +185,8 @@ constexpr Option kOptions[] = {
     {"keyspace", kText, "PREFIX", "", "",
      "select one AP keyspace; \"\" selects keys outside any keyspace (default: all)",
      "conflicts restore heal-report"},
-    {"dry-run", kSwitch, "", "", "", "report the effect without changing anything", "switch-mode"},
+    {"dry-run", kSwitch, "", "", "", "report the effect without changing anything",
+     "switch-mode import-writes"},
     {"without", kText, "NAME,...", "", "", "switch to CP without these unreachable members",
      "switch-mode"},
     {"confirm", kText, "NAME", "", "", "remove, drop: confirm by repeating the name",

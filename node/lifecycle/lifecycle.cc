@@ -29,6 +29,7 @@ bool is_established(const PeerGreeting& peer) {
 std::string removal_text(const std::string& name) {
   return name + std::string(kRefusalOfRemoved) +
          " and stops. Its data directory is unchanged, and may hold AP writes that no member has. "
+         "To merge them into the cluster, run capstan import-writes on that directory. "
          "To rejoin, add it again and start it with a new data directory.";
 }
 

@@ -62,7 +62,8 @@ void MemberRemovals::tick() {
     if (std::optional<Reply> reply = advance(removal)) {
       if (reply->outcome == Outcome::kOk && !reply->detail.empty()) {
         trace(Level::kWarn, "removed_unreachable", reply->detail);  // etcdctl prints no detail
-        warning_ = reply->detail + ". Its data directory may hold the only copy";
+        warning_ = reply->detail +
+                   ". Its data directory may hold the only copy; see capstan help import-writes";
       }
       removal->answer(*std::move(reply));
     } else {

@@ -191,6 +191,7 @@ _OPS = _table(
     ("explain", {"key": "<key>"}),
     ("fates", {"writes": [{"node": "<hex_id>", "incarnation": 1, "after": "<start>",
                            "upto": "<count>"}]}),
+    ("import", {}, {"import_id": "<hex_id>", "number": "<count>", "bytes": "<value>"}),
     ("compact hash", {"revision": "<revision>"}),
     ("move_leader", {"target": "<hex_id>"}),
     ("alarm", {"action": "list"}, {"action": "clear", "member": "<hex_id>", "alarm": "NOSPACE"}),

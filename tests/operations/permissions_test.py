@@ -76,7 +76,7 @@ CALL_NEEDS = table(
     (ROOT, "defragment hash auth_enable auth_disable member_add member_remove member_promote "
            "member_update keyspace_create keyspace_switch keyspace_obstacles keyspace_drop "
            "keyspace_certificates keyspace_orphans keyspace_merge_orphans keyspace_drop_orphans "
-           "keyspace_configure "
+           "keyspace_configure import "
            "user_add user_password user_grant user_revoke user_get user_delete user_list role_add "
            "role_get role_delete role_grant role_revoke role_list Defragment Hash HashKV Snapshot "
            "MemberAdd MemberRemove MemberUpdate MemberPromote AuthEnable AuthDisable UserAdd "

@@ -8,6 +8,7 @@
 
 #include "ap/engine/mutants.h"
 #include "ap/engine/stop_handover.h"
+#include "tests/ap/engine/late_write_scenarios.h"
 #include "tests/ap/engine/recovery_scenarios.h"
 #include "tests/ap/engine/removals.h"
 #include "tests/ap/engine/renewal_scenarios.h"
@@ -39,9 +40,9 @@ std::uint64_t first_broken(ScheduleOptions options, std::uint64_t count) {
 // The servers of release 0.2.0 behave like this mutant.
 TEST_CASE("mutants: the holder discards a stale write if the server does not pull first") {
   mutants::horizon_sent_first = true;
-  CHECK(old_value_meets_forgotten_delete(true) == "");
+  CHECK(old_value_meets_forgotten_delete(true, ClusterVersion::k3) == "");
   mutants::outlived_return = true;
-  CHECK(old_value_meets_forgotten_delete(true) != "");
+  CHECK(old_value_meets_forgotten_delete(true, ClusterVersion::k3) != "");
   mutants::horizon_sent_first = mutants::outlived_return = false;
 }
 
@@ -93,6 +94,14 @@ TEST_CASE("mutants: every broken rule of the replica is caught") {
       {&mutants::contacts_kept, contacts_are_removed},
       {&mutants::forgotten_member_ignored, [] { return configured_peers_are_replaced(2); }},
       {&mutants::forgotten_member_ignored, [] { return configured_peers_are_replaced(3); }},
+      {&mutants::salvage_by_timestamp, salvage_follows_clock_correction},
+      {&mutants::horizon_sent_first, [] { return old_copy_pulls_first(ClusterVersion::k3); }},
+      {&mutants::deleted_keys_unsent, [] { return late_writes_return(WayBack::kSalvage, 0); }},
+      {&mutants::deleted_keys_ignored, [] { return late_writes_return(WayBack::kImport, 7); }},
+      {&mutants::import_skips_writes, import_meets_old_copy},
+      {&mutants::member_imported, import_of_current_member},
+      {&mutants::future_write_imported, import_from_wrong_clock},
+      {&mutants::import_never_ends, import_is_abandoned},
       {&mutants::salvage_pushed, crash_follows_restore},
       {&mutants::restored_slot_renamed, copy_of_rebuild_returns},
       {&mutants::restored_slot_renamed, copy_with_original_returns},
@@ -119,6 +128,7 @@ TEST_CASE("mutants: every broken rule of the replica is caught") {
       {&mutants::stable_marks_unsent, empty_node_is_filled_beside_stable_mark},
       {&mutants::marks_salvaged, corrupted_node_has_missed_persist},
       {&mutants::persist_collected, old_copy_has_missed_persist},
+      {&mutants::persist_removes_other_ttl, persist_meets_new_value},
       {&mutants::hidden_rows_uncompared, old_copy_has_missed_persist},
       {&mutants::overtaking_write_expires, write_overtakes_expiry_in_sync},
       {&mutants::next_window_overrules, next_window_overtakes_expiry_in_sync},

@@ -98,7 +98,7 @@ TEST_CASE("cluster mutants: founders take the data of a member that they have fo
   for (const auto loss : {GrownCluster::Loss::kEmptyDisks, GrownCluster::Loss::kOldCopies}) {
     check_scenario_catches(ap::mutants::forgotten_member_ignored,
                            [loss] { return founders_forget_member(2, loss); });
-    check_scenario_catches(ap::mutants::horizon_sent_first,
+    check_scenario_catches(ap::mutants::deleted_keys_unsent,
                            [loss] { return unrelated_delete_precedes_merge(2, loss); });
     check_scenario_catches(ap::mutants::stable_write_discarded,
                            [loss] { return founders_collect_without_member(2, loss); });

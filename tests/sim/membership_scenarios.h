@@ -48,8 +48,8 @@ class GrownCluster : public QuietCluster {
  public:
   enum class Loss : std::uint8_t { kEmptyDisks, kOldCopies };
 
-  explicit GrownCluster(int founders)
-      : QuietCluster(Mode::kAp, founders, with_spares(1)), added_(founders) {
+  explicit GrownCluster(int founders, const Options& options = with_spares(1))
+      : QuietCluster(Mode::kAp, founders, options), added_(founders) {
     for (int node = 0; node < founders; ++node) copies_[node] = cluster.node(node).back_up();
     start_spare(*this, added_, true);
     REQUIRE(becomes_ready(added_));
@@ -99,7 +99,9 @@ inline std::string founders_forget_member(int founders, GrownCluster::Loss loss)
 // The founders garbage-collect a tombstone that is later than all the lost data. After a
 // rolling rebuild, they know its time but not its key.
 inline std::string founders_collect_without_member(int founders, GrownCluster::Loss loss) {
-  GrownCluster world(founders);
+  Options options = with_spares(1);
+  options.sync_deleted_keys = 0;
+  GrownCluster world(founders, options);
   world.lose_founders(loss);
   REQUIRE(world.insist(0, PutRequest{.key = "deleted", .value = "v"}));
   REQUIRE(world.insist(0, DeleteRangeRequest{.range = {"deleted", ""}}));

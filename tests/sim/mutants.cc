@@ -30,6 +30,8 @@ const Switch kSwitches[] = {
     CAPSTAN_SWITCH(ap::mutants, surviving_write_discarded),
     CAPSTAN_SWITCH(ap::mutants, stable_write_discarded),
     CAPSTAN_SWITCH(ap::mutants, horizon_sent_first),
+    CAPSTAN_SWITCH(ap::mutants, deleted_keys_unsent),
+    CAPSTAN_SWITCH(ap::mutants, deleted_keys_ignored),
     CAPSTAN_SWITCH(ap::mutants, forgotten_member_ignored),
     CAPSTAN_SWITCH(ap::mutants, eviction_skips_log),
     CAPSTAN_SWITCH(ap::mutants, joiner_admits_anyone),

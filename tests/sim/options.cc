@@ -160,6 +160,7 @@ void draw_process_and_disk(Options& o, const OptionDraws& draw) {
       draw.one_of<Micros>("checkpoint_interval", {200, 1'000, 30'000}) * kMillisecond;
   // So small that a full join's list is read in pieces, which else takes a large store.
   o.sync_list_keys = draw.one_of<std::size_t>("sync_list_keys", {1, 3, kSyncListKeys});
+  o.sync_deleted_keys = draw.one_of<std::size_t>("sync_deleted_keys", {0, 4, kCollectedDeletesMax});
   o.sync_slice_bytes = draw.one_of<std::size_t>("sync_slice_bytes", {1, 100, kSyncSliceBytes});
 }
 
@@ -272,6 +273,7 @@ std::string to_text(const Options& o) {
   number("log_read_bytes", o.log_read_bytes);
   number("checkpoint_interval", o.checkpoint_interval);
   number("sync_list_keys", o.sync_list_keys);
+  number("sync_deleted_keys", o.sync_deleted_keys);
   number("sync_slice_bytes", o.sync_slice_bytes);
   number("watch_all_max", o.watch_all_max);
   number("push_all_max", o.push_all_max);

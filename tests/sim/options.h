@@ -65,6 +65,7 @@ struct Options {
   std::size_t checkpoint_bytes = 64 * 1024;
   Micros checkpoint_interval = 30 * kSecond;
   std::size_t sync_list_keys = kSyncListKeys;
+  std::size_t sync_deleted_keys = kCollectedDeletesMax;
   std::size_t sync_slice_bytes = kSyncSliceBytes;
 
   // AP: larger groups watch, tell and push through a few

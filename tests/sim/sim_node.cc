@@ -113,6 +113,7 @@ EngineConfig SimNode::engine_config(const Identity& identity) const {
   config.checkpoint_table_bytes = options_.checkpoint_bytes;
   config.checkpoint_interval = options_.checkpoint_interval;
   config.sync_list_keys = options_.sync_list_keys;
+  config.sync_deleted_keys = options_.sync_deleted_keys;
   config.sync_slice_bytes = options_.sync_slice_bytes;
   config.watch_all_max = options_.watch_all_max;
   config.push_all_max = options_.push_all_max;
@@ -392,7 +393,8 @@ void SimNode::renew() {
 
 void SimNode::begin_like(const SimNode& other) {
   CAPSTAN_ASSERT(!running() && base_->bytes_used() == 0);
-  std::unique_ptr<MemoryBase> copy = test::copied_base(*other.base_);
+  std::unique_ptr<MemoryBase> copy =
+      test::copied_base(*other.base_, other.machine()->versions().active);
   if (!copy) return;
   base_ = std::move(copy);
   counters_.add("begun with a copy");

@@ -13,10 +13,11 @@
 namespace capstan::test {
 
 // Null: nothing was ever checkpointed in `from`.
-inline std::unique_ptr<MemoryBase> copied_base(const Base& from) {
+inline std::unique_ptr<MemoryBase> copied_base(const Base& from,
+                                               ClusterVersion version = ClusterVersion::kNewest) {
   Result<std::unique_ptr<BaseView>> view = from.view();
   CAPSTAN_ASSERT(view);
-  std::optional<ap::BaseCopy> copy = ap::BaseCopy::open(*std::move(view));
+  std::optional<ap::BaseCopy> copy = ap::BaseCopy::open(*std::move(view), version);
   if (!copy) return nullptr;
   auto out = std::make_unique<MemoryBase>();
   for (bool more = true; more;) {

@@ -52,7 +52,7 @@ std::size_t EngineWorld::newcomer() {
 
 std::size_t EngineWorld::newcomer_like(std::size_t member) {
   const std::size_t i = newcomer();
-  const auto copy = capstan::test::copied_base(base(member));
+  const auto copy = capstan::test::copied_base(base(member), cluster_version);
   CAPSTAN_ASSERT(copy);
   nodes_[i]->store.replace_base(copy->contents());
   return i;

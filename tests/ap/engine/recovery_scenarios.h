@@ -14,6 +14,8 @@
 #include "ap/gossip/beats.h"
 #include "ap/gossip/members.h"
 #include "ap/replica/log_record.h"
+#include "ap/replica/refill.h"
+#include "ap/wire/packed.h"
 #include "tests/ap/engine/engine_world.h"
 #include "tests/ap/engine/redis_text.h"
 
@@ -167,6 +169,29 @@ inline std::string crash_follows_restore() {
   if ((ttl > 100'000) == shortened) return "the TTL is " + std::to_string(ttl);
   const std::string count = redis(world, 2, "get count");
   return count == "3" ? "" : "the counter is " + count;
+}
+
+// The WAL of a corrupted replica has two local writes to a key. The clock was corrected between
+// them, so the second has the earlier timestamp.
+inline std::string salvage_follows_clock_correction() {
+  const Actor actor{{1}, 1};
+  std::vector<RecoveredRecord> log;
+  for (const std::uint64_t number : {1U, 2U}) {
+    Delta delta;
+    delta.origin = actor;
+    delta.first = delta.last = {number};
+    Update& update = delta.updates.emplace_back();
+    update.sequence = {number};
+    update.stamp = {(3 - number) << 32};
+    update.key = "k";
+    update.value = std::to_string(number);
+    log.push_back(
+        {RecordType::kDelta, head_of(RecordKind::kLocal), shared_bytes(pack_delta(delta)), number});
+  }
+  for (const Change& row : refill_rows([](Space, const Visitor&) {}, log)) {
+    if (row.key == kept_name(row_of(1, "k")) && decode_cell(*row.value).value == "2") return "";
+  }
+  return "the later write is not salvaged";
 }
 
 // Reads from nodes 1 and 2 in every tick while node 0 catches up, and then from node 0.

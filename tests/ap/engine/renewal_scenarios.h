@@ -323,6 +323,23 @@ inline std::string old_copy_has_missed_persist() {
                            "seen 1 user ann; 6; v; 0");
 }
 
+// One side persists two values, and the other replaces them. One new TTL ends before the heal.
+inline std::string persist_meets_new_value() {
+  EngineWorld world(3);
+  redis(world, 0, "set short old ex 100; set long old ex 100");
+  world.run(kSecondTicks);
+  world.cut({{0, 1}, {2}});
+  redis(world, 0, "persist short; persist long");
+  redis(world, 2, "set short new ex 1; set long new ex 10");
+  world.run(2 * kSecondTicks);
+  world.heal();
+  world.run(5 * kSecondTicks);
+  if (redis(world, 1, "get short; get long") != "nil; new") return "a value is wrong";
+  world.run(10 * kSecondTicks);
+  if (world.status(1).keys != 0) return "an expired value is still stored";
+  return expect_everywhere(world, "get short; get long", "nil; nil");
+}
+
 // A sync merges the key's own row early and its expiry row late, or the other way round.
 inline std::string key_merged_apart(bool expiry_first) {
   for (int number = 0;; ++number) {

@@ -222,6 +222,7 @@ TEST_CASE("ap renewal: directed scenarios") {
   CHECK(empty_node_is_filled_beside_stable_mark() == "");
   CHECK(corrupted_node_has_missed_persist() == "");
   CHECK(old_copy_has_missed_persist() == "");
+  CHECK(persist_meets_new_value() == "");
   CHECK(write_overtakes_expiry_in_sync() == "");
   CHECK(next_window_overtakes_expiry_in_sync() == "");
   CHECK(write_follows_awaited_renewal() == "");

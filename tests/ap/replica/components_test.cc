@@ -154,10 +154,8 @@ TEST_CASE_FIXTURE(Parts, "ap Stability: a tombstone stays until the peer's claim
 
 TEST_CASE_FIXTURE(Parts, "ap StaleWrites: a retired actor's write below the horizon is deleted") {
   applier.receive(kPeer, remote_put(1, "a", {4}));
-  KeyDots found;
-  for (const Stamp horizon : {Stamp{2}, Stamp{4}})
-    stale.find_local(bucket_of("a"), {}, horizon, found);
-  CHECK(found == KeyDots{{"a", {kRemote, {1}}}});
+  CHECK(!stale.is_stale("a", *cells.load("a"), DeletedKeys(Stamp{2})));
+  CHECK(stale.is_stale("a", *cells.load("a"), DeletedKeys(Stamp{4})));
   stale.discard_register("b", {{4}, {kRemote, {2}}}, "v");
   stale.write_deletes();
   CHECK(cells.books().total() == 1);

@@ -155,8 +155,9 @@ inline std::string early_write_meets_forgotten_delete() {
 // A's disk is put back from a copy with a value that nobody else has. Meanwhile the key was
 // deleted: B has forgotten that, C has not. `asks`: A is told first what it lacks; else it is asked
 // first.
-inline std::string old_value_meets_forgotten_delete(bool asks) {
-  Schedule s({.nodes = 3, .wipes = true});
+inline std::string old_value_meets_forgotten_delete(
+    bool asks, ClusterVersion version = ClusterVersion::kNewest) {
+  Schedule s({.nodes = 3, .wipes = true, .version = version});
   s.write(1, "a", "v");
   s.heal();
   s.write(0, "a", "alone");
@@ -206,7 +207,7 @@ inline std::string old_addition_meets_forgotten_reset(bool counts) {
 // B knows which keys were deleted, and accepts an old write to another key from A's restored disk.
 // C was filled by a full sync, so it knows only the GC horizon. It must accept that write from B.
 inline std::string refilled_replica_gets_old_write() {
-  Schedule s({.nodes = 3, .wipes = true});
+  Schedule s({.nodes = 3, .wipes = true, .version = ClusterVersion::k3});
   s.write(1, "a", "v");
   s.heal();
   s.write(0, "b", "old");
@@ -230,6 +231,29 @@ inline std::string refilled_replica_gets_old_write() {
   }
   s.heal();
   return s.value(2, "b") == "old" ? s.check_end() : "discarded later";
+}
+
+// An old copy with a write asks for a full sync before its peer has pulled that write. The peer
+// has collected the tombstone of another key.
+inline std::string old_copy_pulls_first(ClusterVersion version) {
+  Schedule s({.nodes = 3, .wipes = true, .version = version});
+  s.write(1, "a", "v");
+  s.heal();
+  s.write(0, "b", "old");
+  lose_but_for_copy(s);
+  s.pass(10);
+  s.write(1, "a", std::nullopt);
+  s.heal();
+  s.restore(0);
+  deliver_beat(s, 0, 1);
+  s.drop(1, 0);
+  for (int round = 0; round < 40; ++round) {
+    deliver_beat(s, 1, 0);
+    s.tick(0, 12);
+    s.deliver(0, 1);
+  }
+  s.heal();
+  return s.value(2, "b") == "old" ? s.check_end() : "a key that nobody deleted is gone";
 }
 
 // B knows a member of whom A has not heard yet: its word is not everybody's.

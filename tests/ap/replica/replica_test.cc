@@ -61,6 +61,8 @@ TEST_CASE(
 
 TEST_CASE("replica: an old write is accepted from a peer that has seen all collected deletes") {
   CHECK(refilled_replica_gets_old_write() == "");
+  CHECK(old_copy_pulls_first(ClusterVersion::k3) == "");
+  CHECK(old_copy_pulls_first(ClusterVersion::k4) == "");
 }
 
 TEST_CASE("replica: a disk put back from an old copy does not bring back what was deleted since") {

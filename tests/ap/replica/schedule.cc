@@ -117,6 +117,7 @@ void Schedule::start(Node& node, Incarnation incarnation) {
   // A slice for every cell, so that syncs break off everywhere, or for some buckets.
   options.slice_bytes = options_.seed % 3 == 0 ? 100 : 1;
   options.push_all_max = options_.push_all_max;
+  options.cluster_version = [version = options_.version] { return version; };
   options.seed = options_.seed * 1000 + node.index * 10 + incarnation;
   node.replica = std::make_unique<Replica>(options, *node.table);
   Recovered recovered;

@@ -30,6 +30,7 @@ struct ScheduleOptions {
   bool wipes = false;  // also restores; then a disk's share of the books is lost with it
   std::size_t push_all_max = kDirectPushMembersMax;  // nodes; more pass writes on to each other
   bool copies = false;  // with `wipes`: a restore also rolls back the identity file
+  ClusterVersion version = ClusterVersion::kNewest;
 };
 
 class Schedule {

@@ -1,0 +1,36 @@
+// Receives the writes of a removed or replaced member from a client (ap/engine/import_source.h),
+// and merges them as a sync. The other members then pull them from this replica.
+//
+// A refused request changes nothing, so a client may repeat one that found the replica busy.
+//
+// Invariants: an import becomes visible as a whole. It adds only writes of retired actors, and only
+// to a replica that holds every write that it omits.
+#pragma once
+
+#include <cstdint>
+#include <optional>
+#include <string>
+
+#include "ap/replica/replica.h"
+#include "core/api/reply.h"
+#include "core/api/request.h"
+
+namespace capstan::ap {
+
+class Importer {
+ public:
+  explicit Importer(Replica& replica) : replica_(replica) {}
+
+  // This can merge a slice, so it must run as a job.
+  Reply receive(const ImportRequest& request);
+
+ private:
+  std::optional<Refusal> take(const ImportRequest& request);
+  std::optional<Refusal> check(const SyncSlice& slice, const ImportRequest& request) const;
+
+  Replica& replica_;
+  std::uint64_t session_ = 0, next_number_ = 0;
+  std::string chunk_;  // the pieces of a packed slice so far
+};
+
+}  // namespace capstan::ap

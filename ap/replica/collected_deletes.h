@@ -1,0 +1,53 @@
+// Remembers the deletes whose tombstones were garbage-collected: the latest kCollectedDeletesMax of
+// this replica, and as many that full syncs have reported. Of older ones it keeps one timestamp.
+//
+// Invariant: while a key has no register, until(key, false) is at least the timestamp of every
+// collected delete of that key that the replica's version vector covers.
+#pragma once
+
+#include <cstddef>
+#include <deque>
+#include <map>
+#include <optional>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "ap/replica/cell.h"
+#include "ap/wire/deleted_keys.h"
+#include "core/storage/table.h"
+
+namespace capstan::ap {
+
+class CollectedDeletes {
+ public:
+  explicit CollectedDeletes(Table& table) : table_(table) {}
+
+  void load();
+  // Call this before a checkpoint.
+  void save();
+
+  // Returns the delete that has left the list to make room, if one has.
+  std::optional<Dot> add(const std::string& key, const LwwTag& tag);
+  // The key has a register again. Returns its delete, if this replica has collected one.
+  std::optional<LwwTag> remove(const std::string& key);
+  void merge(const DeletedKeys& reported);
+
+  // See DeletedKeys::until().
+  Stamp until(const std::string& key, bool listed_only) const;
+  // The list for a peer.
+  DeletedKeys list(std::size_t capacity) const;
+  const std::map<std::string, LwwTag>& own() const { return own_; }
+
+  // The list of a checkpoint, and the sorted rows that give a list to a new store.
+  static Result<DeletedKeys> list_of(const BaseView& base);
+  static std::vector<Change> rows_of(const DeletedKeys& list);
+
+ private:
+  Table& table_;
+  std::map<std::string, LwwTag> own_;
+  std::deque<std::pair<Stamp, std::string>> order_;  // includes removed and replaced entries
+  DeletedKeys reported_;
+};
+
+}  // namespace capstan::ap

@@ -1,0 +1,183 @@
+// Writes that reach the cluster long after they were made. Each scenario returns its violation, or
+// "".
+#pragma once
+
+#include <doctest/doctest.h>
+
+#include <array>
+#include <cstddef>
+#include <cstdint>
+#include <memory>
+#include <string>
+#include <variant>
+#include <vector>
+
+#include "ap/engine/import_source.h"
+#include "ap/wire/packed.h"
+#include "tests/ap/engine/engine_world.h"
+#include "tests/ap/engine/redis_text.h"
+
+namespace capstan::ap::test {
+
+// A copy of a node's store.
+class FormerStore {
+ public:
+  FormerStore(EngineWorld& world, std::size_t node) {
+    world.get(node, DefragmentRequest{});  // starts a checkpoint
+    world.run(5);
+    base_ = std::make_unique<MemoryBase>(world.back_up(node).base);
+    view_ = *base_->view();
+  }
+
+  std::vector<ImportRequest> requests(EngineWorld& world, std::size_t to,
+                                      std::size_t slice_bytes = kSyncSliceBytes) const {
+    const Reply state = world.get(to, ImportRequest{});
+    Reader held(std::get<ImportResult>(state.body).held);
+    std::vector<ImportRequest> all;
+    const auto keep = [&](const ImportRequest& request) {
+      all.push_back(request);
+      return true;
+    };
+    REQUIRE(ImportSource::open(*view_, read_vector(held))->each_request(1, keep, slice_bytes));
+    return all;
+  }
+
+  // Returns the reason of the first refusal.
+  Reason import(EngineWorld& world, std::size_t to,
+                std::size_t slice_bytes = kSyncSliceBytes) const {
+    for (const ImportRequest& request : requests(world, to, slice_bytes)) {
+      const Reply reply = world.get(to, request);
+      if (reply.outcome == Outcome::kFailed) return reply.reason;
+    }
+    world.run(2 * kSecondTicks);
+    return Reason::kNone;
+  }
+
+ private:
+  std::unique_ptr<MemoryBase> base_;
+  std::unique_ptr<BaseView> view_;
+};
+
+inline void replace_disk_of(EngineWorld& world, std::size_t node) {
+  world.crash(node);
+  world.wipe(node);
+  world.heal();
+  world.start(node);
+  world.run(3 * kSecondTicks);
+}
+
+inline void isolate_first(EngineWorld& world) {
+  world.run(kSecondTicks);
+  world.cut({{0}, {1, 2}});
+  world.run(kSecondTicks);
+}
+
+enum class WayBack : std::uint8_t { kOldCopy, kSalvage, kImport };
+
+// Node 0 alone holds two writes. The cluster deletes one of the keys and collects the tombstone.
+// Each node in `rebuilt`, which is a bit mask, then gets a new disk. Finally the writes return.
+inline std::string late_writes_return(WayBack way, unsigned rebuilt) {
+  EngineWorld world(3);
+  world.put(1, "deleted", "shared");
+  isolate_first(world);
+  REQUIRE(redis(world, 0, "set deleted late; set kept late ex 9000; hset h f late") == "OK; OK; 1");
+  const FormerStore store(world, 0);
+  const auto copy = world.back_up(0);
+  replace_disk_of(world, 0);
+  world.erase(1, "deleted");
+  world.run(3 * kSecondTicks);
+  for (std::size_t node = 0; node < 3; ++node) {
+    if ((rebuilt >> node & 1) != 0) replace_disk_of(world, node);
+    world.crash(node);
+    world.start(node);
+    world.run(kSecondTicks);
+  }
+  if (way == WayBack::kImport) {
+    REQUIRE(store.import(world, 1) == Reason::kNone);
+  } else {
+    world.crash(0);
+    world.restore(0, copy);
+    if (way == WayBack::kSalvage) world.damage(0);
+    world.start(0);
+  }
+  world.run(5 * kSecondTicks);
+  bool is_listed = false;
+  for (std::size_t node = 0; node < 3; ++node) {
+    const std::string state = redis(world, node, "get deleted; get kept; hget h f");
+    if (state != "nil; late; late") return "node " + std::to_string(node) + " has " + state;
+    if (redis(world, node, "pttl kept") == "-1") return "the TTL is lost";
+    const Reply log = world.get(node, ConflictsRequest{});
+    for (const Conflict& one : std::get<ConflictsResult>(log.body).conflicts) {
+      is_listed |= one.key == "deleted" && one.loser_value == "late";
+    }
+  }
+  return is_listed ? "" : "the discarded write is in no conflict log";
+}
+
+// The importing node and its only peer are old copies. They lack a delete that the store has collected.
+inline std::string import_meets_old_copy() {
+  EngineWorld world(3);
+  world.put(0, "k", "v");
+  world.run(kSecondTicks);
+  const std::array old{world.back_up(1), world.back_up(2)};
+  world.erase(0, "k");
+  world.run(3 * kSecondTicks);
+  const FormerStore store(world, 0);
+  replace_disk_of(world, 0);
+  isolate_first(world);
+  for (const std::size_t node : {1U, 2U}) world.crash(node);
+  for (const std::size_t node : {1U, 2U}) {
+    world.restore(node, old[node - 1]);
+    world.start(node);
+  }
+  world.run(2 * kSecondTicks);
+  store.import(world, 1);
+  world.heal();
+  world.run(3 * kSecondTicks);
+  return world.read(1, "k") ? "a deleted key stays" : "";
+}
+
+inline std::string import_of_current_member() {
+  EngineWorld world(3);
+  isolate_first(world);
+  world.put(0, "k", "v");
+  const bool is_refused = FormerStore(world, 0).import(world, 1) == Reason::kStale;
+  return is_refused && !world.read(1, "k") ? "" : "it is not refused";
+}
+
+inline std::string import_from_wrong_clock() {
+  EngineWorld world(3);
+  isolate_first(world);
+  world.set_clock_error(0, 3600 * kSecond);
+  world.crash(0);
+  world.start(0);
+  world.run(kSecondTicks);
+  world.put(0, "k", "v");
+  const FormerStore store(world, 0);
+  world.set_clock_error(0, 0);
+  replace_disk_of(world, 0);
+  return store.import(world, 1) == Reason::kInvalid && !world.read(1, "k") ? "" : "it is accepted";
+}
+
+inline std::string import_is_abandoned() {
+  EngineWorld world(3);
+  isolate_first(world);
+  redis(world, 0, "set a 1; set b 1; set c 1");
+  const FormerStore store(world, 0);
+  replace_disk_of(world, 0);
+  world.cut({{1}, {0, 2}});
+  world.run(kSecondTicks);
+  world.put(2, "missed", "v");
+  const std::vector<ImportRequest> requests = store.requests(world, 1, 1);
+  REQUIRE(requests.size() >= 3);
+  REQUIRE(world.get(1, requests[0]).outcome == Outcome::kOk);
+  world.heal();
+  world.run(7 * kSecondTicks);
+  if (!world.read(1, "missed")) return "the node has stopped syncing";
+  if (world.get(1, requests[1]).reason != Reason::kRecovering) return "the import continues";
+  if (redis(world, 1, "exists a b c") != "0") return "a part of the import is visible";
+  store.import(world, 1, 1);
+  return redis(world, 2, "exists a b c") == "3" ? "" : "the import cannot be repeated";
+}
+
+}  // namespace capstan::ap::test
