@@ -69,6 +69,16 @@ class GrownCluster : public QuietCluster {
     for (int node = 0; node < added_; ++node) REQUIRE(becomes_ready(node));
   }
 
+  // Drops the sync requests of the added member, or those to it, for five seconds.
+  void delay_syncs(bool of_added) {
+    const Micros until = cluster.world.now() + 5 * kSecond;
+    cluster.net->drop = [=, this](int from, int to, const node::PeerMessage& message) {
+      const auto* gossip = std::get_if<ap::Message>(&message);
+      return (of_added ? from : to) == added_ && cluster.world.now() < until && gossip != nullptr &&
+             std::holds_alternative<ap::SyncRequest>(gossip->body);
+    };
+  }
+
   // Both sides write, and the partition heals.
   std::string check_merge() {
     REQUIRE(insist(0, PutRequest{.key = "of founders", .value = "v"}));
@@ -98,7 +108,8 @@ inline std::string founders_forget_member(int founders, GrownCluster::Loss loss)
 
 // The founders garbage-collect a tombstone that is later than all the lost data. After a
 // rolling rebuild, they know its time but not its key.
-inline std::string founders_collect_without_member(int founders, GrownCluster::Loss loss) {
+inline std::string founders_collect_without_member(int founders, GrownCluster::Loss loss,
+                                                   bool founders_pull_first = true) {
   Options options = with_spares(1);
   options.sync_deleted_keys = 0;
   GrownCluster world(founders, options);
@@ -110,6 +121,7 @@ inline std::string founders_collect_without_member(int founders, GrownCluster::L
     world.replace_disk(node);
     REQUIRE(world.becomes_ready(node));
   }
+  world.delay_syncs(founders_pull_first);
   return world.check_merge();
 }
 
@@ -124,12 +136,7 @@ inline std::string unrelated_delete_precedes_merge(int founders, GrownCluster::L
   REQUIRE(world.insist(0, DeleteRangeRequest{.range = {"deleted", ""}}));
   world.cluster.wait(5 * kSecond);
   world.cluster.node(founders).start();
-  const Micros until = world.cluster.world.now() + 5 * kSecond;
-  world.cluster.net->drop = [&](int, int to, const node::PeerMessage& message) {
-    const auto* gossip = std::get_if<ap::Message>(&message);
-    return to == founders && world.cluster.world.now() < until && gossip != nullptr &&
-           std::holds_alternative<ap::SyncRequest>(gossip->body);
-  };
+  world.delay_syncs(false);
   const std::string violation = world.check_merge();
   return world.has_key(0, "unstable") ? violation : "a key that nobody deleted is gone";
 }

@@ -12,7 +12,8 @@ TEST_CASE("membership: founders that have lost their data merge with an added me
       CAPTURE(loss);
       CHECK(founders_forget_member(founders, loss) == "");
       CHECK(unrelated_delete_precedes_merge(founders, loss) == "");
-      CHECK(founders_collect_without_member(founders, loss) == "");
+      CHECK(founders_collect_without_member(founders, loss, true) == "");
+      CHECK(founders_collect_without_member(founders, loss, false) == "");
     }
   }
 }
