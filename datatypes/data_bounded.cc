@@ -78,15 +78,15 @@ DataResult bounded_take(DataStore& store, const Args& args) {
                  " left. Not applied");
   }
   if (!store.context().knows_itself()) {
-    return error(
+    return needs_peers(
         "TRYAGAIN refused: after a restart, this node must sync with every member before "
         "it can decrement a bounded counter. Not applied");
   }
   if (now.usable < *amount) {
     store.context().lacks(args[1], *amount - now.usable);
-    return error("TRYAGAIN refused: the counter has " + std::to_string(now.total) +
-                 " left, but this node holds rights to only " + std::to_string(now.usable) +
-                 ". It has requested more from its peers. Not applied");
+    return needs_peers("TRYAGAIN refused: the counter has " + std::to_string(now.total) +
+                       " left, but this node holds rights to only " + std::to_string(now.usable) +
+                       ". It has requested more from its peers. Not applied");
   }
   escrow::decrement(
       parts, store.context().member(), *amount,

@@ -27,13 +27,19 @@ inline constexpr std::size_t kRowsAtOnce = 4096;
 inline constexpr std::size_t kChunkRowBytes = 512;
 
 inline DataResult error(std::string text) { return {DataError{std::move(text)}}; }
+inline DataResult needs_cp(std::string text) {
+  return {DataError{std::move(text)}, Reason::kNotInAp};
+}
+inline DataResult needs_peers(std::string text) {
+  return {DataError{std::move(text)}, Reason::kOverloaded};
+}
 inline DataResult wrong_type() {
   return error("WRONGTYPE Operation against a key holding the wrong kind of value");
 }
 inline DataResult number(std::size_t count) { return {static_cast<std::int64_t>(count)}; }
 // Where another node may decide the opposite at the same moment.
 inline DataResult cannot_decide() {
-  return error(
+  return needs_cp(
       "ERR refused: conditional writes require CP mode. In AP mode another replica could accept a "
       "conflicting write concurrently. Not applied. Omit the condition, or use CP mode");
 }

@@ -31,7 +31,7 @@ std::optional<DataResult> put_under(DataStore& store, const std::string& from,
     });
     if (!fits) return too_long();
     if (type == DataType::kRegister && elements.size() > 0 && !store.context().decides()) {
-      return error(
+      return needs_cp(
           "ERR refused: a register cannot be copied or renamed in AP mode, because other replicas "
           "may write to it concurrently. Nothing changed. Write its value to the new key instead");
     }

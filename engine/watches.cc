@@ -97,9 +97,11 @@ class Watches::Stream final : public WatchStream {
   bool is_behind_start_of(const Watch& watch) const {
     return future_starts_.contains({watch.from, watch.request.id});
   }
-  void refuse(std::string why);
+  void refuse(std::string why, bool denied = false);
   void wake() { options_.ready(); }
-  std::string why_not(const KeyRange& range) { return why_not_ ? why_not_(range) : ""; }
+  std::optional<Refusal> why_not(const KeyRange& range) {
+    return why_not_ ? why_not_(range) : std::nullopt;
+  }
 
   Watches* all_;  // nullptr: the node's side is gone
   WatchOptions options_;
@@ -142,9 +144,10 @@ void Watches::Stream::say(WatchMessage message) {
            " responses are unread on this stream. Read them, then watch again."});
 }
 
-void Watches::Stream::refuse(std::string why) {
+void Watches::Stream::refuse(std::string why, bool denied) {
   WatchMessage out = message(-1);
   out.created = out.canceled = true;
+  out.denied = denied;
   out.cancel_reason = std::move(why);
   say(std::move(out));
 }
@@ -157,7 +160,9 @@ void Watches::Stream::create(WatchRequest request) {
     return refuse("etcdserver: mvcc: required revision has been compacted");  // as etcd 3.6
   }
   KeyBounds bounds(request.range);
-  if (std::string no = why_not(request.range); !no.empty()) return refuse(std::move(no));
+  if (std::optional<Refusal> no = why_not(request.range)) {
+    return refuse(std::move(no->detail), no->reason == Reason::kPermissionDenied);
+  }
   if (is_element(request.range.key)) {
     return refuse("refused: keys that begin with two 0xff bytes are reserved");
   }
@@ -313,8 +318,8 @@ void Watches::Stream::tick() {
 void Watches::Stream::recheck() {
   std::vector<std::pair<std::int64_t, std::string>> refused;
   for (const auto& [id, watch] : watches_) {
-    std::string no = why_not(watch->request.range);
-    if (!no.empty()) refused.emplace_back(id, std::move(no));
+    std::optional<Refusal> no = why_not(watch->request.range);
+    if (no) refused.emplace_back(id, std::move(no->detail));
   }
   for (auto& [id, why] : refused) cancel(id, std::move(why));
 }

@@ -71,8 +71,10 @@ inline constexpr std::string_view kWatchInvalidToken =
     "rpc error: code = Unauthenticated desc = etcdserver: invalid auth token";
 
 // Why a caller may not watch a range. An open Redis connection cannot renew its token.
-inline std::string watch_denial(const Caller& caller, bool token_is_valid) {
-  return std::string(token_is_valid || caller.token_in_use ? kWatchDenied : kWatchInvalidToken);
+inline Refusal watch_denial(const Caller& caller, bool token_is_valid) {
+  if (token_is_valid || caller.token_in_use)
+    return {Reason::kPermissionDenied, std::string(kWatchDenied)};
+  return {Reason::kInvalidToken, std::string(kWatchInvalidToken)};
 }
 
 class Watches {
@@ -85,7 +87,7 @@ class Watches {
   // The stream may outlive this; it is silent then.
   // Why a range may not be watched by it; empty: it may. Each watch is asked about when it is made,
   // and by recheck(), which cancels it with that reason.
-  using WhyNot = std::move_only_function<std::string(const KeyRange&)>;
+  using WhyNot = std::move_only_function<std::optional<Refusal>(const KeyRange&)>;
   std::unique_ptr<WatchStream> open(WatchOptions options, WhyNot why_not = nullptr);
 
   // One that has nothing to say but why.

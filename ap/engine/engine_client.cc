@@ -526,10 +526,12 @@ std::unique_ptr<WatchStream> Engine::watch(WatchOptions options) {
   // This runs for each new watch, and for all watches in recheck_watches().
   auto why_not = [&s, caller = options.caller,
                   who = s.access.identify(options.caller, s.clock.now())](
-                     const KeyRange& range) -> std::string {
+                     const KeyRange& range) -> std::optional<Refusal> {
     if (!s.access.may_read(who, range)) return watch_denial(caller, who.has_value());
-    if (!s.parted.touched_by(RangeRequest{.range = range})) return "";
-    return "some of these keys now belong to a separate keyspace: watch each keyspace separately";
+    if (!s.parted.touched_by(RangeRequest{.range = range})) return std::nullopt;
+    return Refusal{
+        Reason::kWrongEpoch,
+        "some of these keys now belong to a separate keyspace: watch each keyspace separately"};
   };
   if (!options.key_events) return s.watches.open(std::move(options), std::move(why_not));
   if (!s.jobs.running()) s.replica.key_events().want(true);  // a listener gets whole commands

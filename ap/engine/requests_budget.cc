@@ -138,9 +138,11 @@ DataResult Requests::run_script(const DataRequest& script, Executed& done) {
     return std::move(tried.result);
   }
   TxnRequest writes;
+  Reason last_refusal = Reason::kNone;
   const auto execute = [&](TxnRequest&& command, bool is_write) {
     TxnResult result = txn(command, done);
-    if (const auto why = mode_refusal(result); why && why->reason == Reason::kNotInAp) {
+    last_refusal = mode_refusal(result).value_or(Refusal()).reason;
+    if (last_refusal == Reason::kNotInAp) {
       budget_.abort(Reason::kNotInAp,
                     "refused: the script uses a command that requires CP mode, such as a "
                     "conditional write or a stream. Not applied.");
@@ -150,6 +152,7 @@ DataResult Requests::run_script(const DataRequest& script, Executed& done) {
   };
   DataResult result =
       ScriptHost::run(scripts_, {Mode::kAp, table_, budget_, replica_.wall(), execute}, script);
+  if (std::holds_alternative<DataError>(result.value)) result.mode_refusal = last_refusal;
   budget_.hold(result_bytes(result));
   if (!budget_.exceeded()) effects_.add({std::move(writes), result});
   return result;

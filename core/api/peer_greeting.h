@@ -25,22 +25,41 @@ struct LiveLink {
   Micros heard_at = 0;  // monotonic
 };
 
+// Why a node refuses a handshake. Decisions depend on the cause, and never on the text.
+struct PeerRefusal {
+  // The numbers are sent to peers. A receiver treats an unknown one as kOther.
+  enum class Cause : std::uint8_t {
+    kOther = 0,
+    kFlags = 1,         // the cluster tokens or the modes differ
+    kMemberList = 2,    // the first member lists differ
+    kOtherCluster = 3,  // the flags are equal, but the cluster IDs differ
+    kWrongAddress = 4,  // the dialled address belongs to another member
+    kRemoved = 5,
+    kDuplicate = 6,     // another process runs as this member
+    kFoundingMode = 7,  // the cluster was founded in the other mode and has switched since
+  };
+  Cause cause = Cause::kOther;
+  std::string text = {};
+  Epoch default_ap_epoch = {};  // with kFoundingMode; 0 if the default keyspace is in CP mode
+  friend bool operator==(const PeerRefusal&, const PeerRefusal&) = default;
+};
+
 struct PeerVerdict {
   enum class Kind : std::uint8_t {
     kAccept,
-    kRefuse,  // send `reason` to the peer
+    kRefuse,  // send `refusal` to the peer
     kDefer,   // close the connection, and test whether the existing link is alive
   };
   Kind kind = Kind::kAccept;
-  std::string reason = {};
+  PeerRefusal refusal = {};
 };
 
-// A refusal is plain text, so these parts of it are protocol. Release 0.1.0 sends them too.
+// Releases before 0.4.0 search the text of a refusal for these parts, so the texts must keep them.
 inline constexpr std::string_view kRefusalOfRemoved = " was removed from the cluster";
 inline constexpr std::string_view kRefusalOfOtherCluster = " is not in the same cluster as ";
 inline constexpr std::string_view kRefusalOfWrongAddress = ": check --join";
 inline constexpr std::string_view kRefusalOfDuplicate = "two running nodes are named ";
-// From release 0.3.0. The epoch of the default keyspace follows, or 0 if that is in CP mode.
+// The default AP epoch follows.
 inline constexpr std::string_view kRefusalOfFoundingMode = "; the default AP epoch is ";
 
 }  // namespace capstan

@@ -145,9 +145,11 @@ struct DataWord {
   std::string text;  // one of few
 };
 struct DataResult {
-  std::variant<std::monostate, std::int64_t, double, std::string, DataWord, DataError,
-               std::vector<DataResult>>
-      value;
+  // The attribute lets `mode_refusal` use the padding of the variant.
+  [[no_unique_address]] std::variant<std::monostate, std::int64_t, double, std::string, DataWord,
+                                     DataError, std::vector<DataResult>> value;
+  // Set for an error that the command would not get in CP mode. It does not leave the node.
+  Reason mode_refusal = Reason::kNone;
 };
 struct ResponseOp {
   std::variant<std::monostate, RangeResult, PutResult, DeleteRangeResult, TxnResult, DataResult>

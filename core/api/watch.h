@@ -41,6 +41,7 @@ struct WatchMessage {
   std::int64_t id = 0;  // -1: the stream itself, or a watch that could not be created
   bool created = false;
   bool canceled = false;
+  bool denied = false;  // the watch was not created, because the caller may not read its range
   std::string cancel_reason;
   Revision compacted;              // not 0: canceled because history begins only there
   std::vector<WatchEvent> events;  // whole revisions, ascending

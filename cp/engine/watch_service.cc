@@ -7,17 +7,15 @@ namespace capstan::cp {
 std::unique_ptr<WatchStream> WatchService::open(WatchOptions options,
                                                 std::optional<Refusal> refusal) {
   if (refusal) return watches_.open_ended(std::move(options), *std::move(refusal));
-  auto why_not = [this, caller = options.caller,
-                  who = access_.authenticate(options.caller)](const KeyRange& range) mutable {
+  auto why_not = [this, caller = options.caller, who = access_.authenticate(options.caller)](
+                     const KeyRange& range) mutable -> std::optional<Refusal> {
     // The stream may have been opened before this node had the current signing key.
     if (!who || !*who) who = access_.authenticate(caller);
     const Auth& users = access_.users();
     if (users.enabled() && (!who || users.must_read(*who, range))) {
       return watch_denial(caller, who.has_value());
     }
-    const auto moved =
-        keyspace_refusal(ctx_.machine.keyspaces().rules(), RequestBody(RangeRequest{range}));
-    return moved ? moved->detail : std::string();
+    return keyspace_refusal(ctx_.machine.keyspaces().rules(), RequestBody(RangeRequest{range}));
   };
   if (!options.key_events) return watches_.open(std::move(options), std::move(why_not));
   ctx_.machine.key_events().want(true);

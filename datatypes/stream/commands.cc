@@ -8,7 +8,7 @@ namespace {
 template <auto kRun>
 DataResult in_cp_mode(DataStore& store, const Args& args) {
   if (store.context().decides()) return kRun(store, args);
-  return data::error(
+  return data::needs_cp(
       "ERR refused: streams require CP mode. In AP mode, entries could arrive behind a reader's "
       "position. Not applied. Use a CP keyspace");
 }

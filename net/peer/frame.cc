@@ -1,7 +1,8 @@
 // The payload of each kind of frame (notation: core/util/coding.h).
 //
 //   1 hello         See net/peer/peer_hello.cc.
-//   2 go, 3 refuse  i64 wall-clock time; a reason in printable ASCII
+//   2 go            i64 wall-clock time
+//   3 refuse        See net/peer/refusal_codec.cc.
 //   4 ping, 5 pong  u64 sender's time in microseconds,
 //                   echoed by the pong; then i64 wall-clock time, unless the peer runs 0.1.0
 //   6 copy          Rows of u8 sub-database, b key, b value. An empty frame ends the copy.

@@ -7,6 +7,7 @@
 #include "net/io/tls_refusal.h"
 #include "net/peer/peer_clock.h"
 #include "net/peer/peer_state.h"
+#include "net/peer/refusal_codec.h"
 
 namespace capstan::net {
 namespace {
@@ -46,6 +47,7 @@ Hello PeerTransport::State::hello_to(MemberId to, bool knock) const {
               .versions = options.versions,
               .wall = Loop::clock().wall,
               .lifecycle = events.greeting(),
+              .reads_typed_refusals = true,
               .default_has_switched = events.default_has_switched(),
               .default_ap_epoch = events.default_ap_epoch()};
   for (const PeerAddress& member : options.members) {
@@ -159,8 +161,7 @@ bool PeerTransport::State::answer_http(Link& link, ByteView first) {
 // A node that is to join: it gets what it asked for, and no link.
 void PeerTransport::State::tell_who_we_are(Link& link, const Hello& theirs) {
   Hello ours = hello_to({}, false);
-  if (std::optional<std::string> why = mismatch(ours, theirs))
-    return refuse(link, theirs.name, *why);
+  if (const auto why = mismatch(ours, theirs)) return refuse(link, theirs, *why);
   if (!options.formed) {  // not logged, because every node asks at its first start
     link.send(FrameKind::kRefuse, options.cluster,
               name + " belongs to a cluster " +
@@ -219,13 +220,13 @@ void PeerTransport::State::greeted_by_dialler(Link& link, const Hello& theirs) {
   const PeerVerdict verdict = verdict_on(peer, theirs);
   if (verdict.kind == PeerVerdict::Kind::kDefer) return drop(link);
   std::optional<std::string> why;
-  if (verdict.kind == PeerVerdict::Kind::kRefuse) why = verdict.reason;
+  if (verdict.kind == PeerVerdict::Kind::kRefuse) why = verdict.refusal.text;
   if (!why && peer == nullptr) peer = admit_guest(theirs);
   if (!why && peer == nullptr) why = theirs.name + " is not in the member list of " + name;
   if (!why) why = unknown_address(*peer, theirs);
   if (why) {
     if (peer != nullptr) peer->set_mismatch(*why, now());
-    return refuse(link, theirs.name, *why);
+    return refuse(link, theirs, {verdict.refusal.cause, *why, verdict.refusal.default_ap_epoch});
   }
   heard_of(*peer, link, theirs);
   link.stage = Link::Stage::kGreeted;
@@ -238,7 +239,8 @@ void PeerTransport::State::greeted_by_dialler(Link& link, const Hello& theirs) {
 
 // We dialled (or knocked), and they agree to talk.
 void PeerTransport::State::greeted_by_acceptor(Link& link, Peer& peer, const Hello& theirs) {
-  std::optional<std::string> why = mismatch(hello_to({}, false), theirs);
+  std::optional<std::string> why;
+  if (const auto refusal = mismatch(hello_to({}, false), theirs)) why = refusal->text;
   if (!why && theirs.self != peer.address.id) {
     why = "the address of " + peer.address.name + ", " + to_text(peer.address.peer()) +
           ", belongs to " + theirs.name + ": check --join";
@@ -246,7 +248,7 @@ void PeerTransport::State::greeted_by_acceptor(Link& link, Peer& peer, const Hel
   if (!why) {
     const PeerVerdict verdict = verdict_on(&peer, theirs);
     if (verdict.kind == PeerVerdict::Kind::kDefer) return drop(link);
-    if (verdict.kind == PeerVerdict::Kind::kRefuse) why = verdict.reason;
+    if (verdict.kind == PeerVerdict::Kind::kRefuse) why = verdict.refusal.text;
   }
   if (why) {
     peer.set_mismatch(*why, now());
@@ -286,6 +288,13 @@ void PeerTransport::State::refuse(Link& link, const std::string& who, const std:
   if (!mute_to(link.peer)) link.send(FrameKind::kRefuse, options.cluster, sentence);
   drop(link, true);
   say_mismatch(who, sentence);
+}
+
+void PeerTransport::State::refuse(Link& link, const Hello& theirs, PeerRefusal refusal) {
+  if (!theirs.reads_typed_refusals) return refuse(link, theirs.name, refusal.text);
+  if (!mute_to(link.peer)) link.send(FrameKind::kRefuse, options.cluster, encode_refusal(refusal));
+  drop(link, true);
+  say_mismatch(theirs.name, refusal.text);
 }
 
 void PeerTransport::State::say_mismatch(const std::string& who, const std::string& sentence) {
@@ -347,7 +356,7 @@ void PeerTransport::State::attempt_ended(Peer& peer, Link& link, CloseReason why
   } else {
     return;
   }
-  events.on_refused(peer.address.id, false, peer.seen.mismatch);
+  events.on_refused(peer.address.id, false, {.text = peer.seen.mismatch});
   say_mismatch(peer.address.name, peer.seen.mismatch);
 }
 

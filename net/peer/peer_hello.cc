@@ -4,7 +4,8 @@
 //           u64 token hash, u64 sender's member ID, u64 dialled member ID (0 in a reply),
 //           u64 node ID, b name, sorted initial members: list(b name, b address),
 //           list(b client URL), u8 flags (1 existing cluster, 2 request members,
-//           4 also request an AP backend copy), b sender's address, requested members: list(u64 ID,
+//           4 also request an AP backend copy, 8 send refusals in the typed form),
+//           b sender's address, requested members: list(u64 ID,
 //           b name, b address), b initial witness name (or empty), u64 current witness ID (or 0),
 //           u8 supported cluster version, u8 active cluster version, i64 wall-clock time,
 //           b sender's peer URLs, b lifecycle greeting
@@ -17,8 +18,6 @@
 
 #include <algorithm>
 
-#include "core/api/peer_greeting.h"
-#include "core/api/peer_greeting.h"
 #include "core/util/coding.h"
 #include "core/util/limits.h"
 
@@ -48,7 +47,8 @@ std::string encode_hello(const Hello& hello) {
   }
   put_varint(out, hello.client_urls.size());
   for (const std::string& url : hello.client_urls) put_bytes(out, url);
-  put_u8(out, static_cast<std::uint8_t>(hello.formed | hello.asks << 1 | hello.copies << 2));
+  put_u8(out, static_cast<std::uint8_t>(hello.formed | hello.asks << 1 | hello.copies << 2 |
+                                        hello.reads_typed_refusals << 3));
   put_bytes(out, hello.address);
   put_varint(out, hello.known.size());
   for (const KnownMember& member : hello.known) {
@@ -91,6 +91,7 @@ Result<Hello> decode_hello(ByteView payload) {
     hello.formed = (flags & 1) != 0;
     hello.asks = (flags & 2) != 0;
     hello.copies = (flags & 4) != 0;
+    hello.reads_typed_refusals = (flags & 8) != 0;
     hello.address = printable(in.bytes(), kPeerAddressMax);
     for (std::uint64_t left = in.varint(); left > 0 && in.plausible(left, 10); --left) {
       hello.known.push_back(
@@ -140,72 +141,89 @@ std::string first_missing(const std::vector<HelloMember>& a, const std::vector<H
 
 }  // namespace
 
-std::optional<std::string> mismatch(const Hello& ours, const Hello& theirs) {
+std::optional<PeerRefusal> mismatch(const Hello& ours, const Hello& theirs) {
+  using enum PeerRefusal::Cause;
   const std::string us = ours.name, them = theirs.name;
   if (theirs.format != ours.format) {
-    return them + " uses peer protocol version " + std::to_string(theirs.format) + ", " + us +
-           " uses " + std::to_string(ours.format) + ": run the same version of capstan on both";
+    return PeerRefusal{kOther, them + " uses peer protocol version " +
+                                   std::to_string(theirs.format) + ", " + us + " uses " +
+                                   std::to_string(ours.format) +
+                                   ": run the same version of capstan on both"};
   }
   if (theirs.token_hash != ours.token_hash) {
-    return them + " and " + us +
-           " were started with different cluster tokens: they belong to different clusters, or " +
-           "--initial-cluster-token is wrong on one of them";
+    return PeerRefusal{
+        kFlags,
+        them + " and " + us +
+            " were started with different cluster tokens: they belong to different clusters, or " +
+            "--initial-cluster-token is wrong on one of them"};
   }
   if (theirs.mode != ours.mode && ours.default_has_switched && !theirs.asks) {
-    return them + " created its data directory without reaching the cluster of " + us +
-           ", which was founded with --mode=" + std::string(to_text(ours.mode)) +
-           std::string(kRefusalOfFoundingMode) + std::to_string(ours.default_ap_epoch.value);
+    return PeerRefusal{kFoundingMode,
+                       them + " created its data directory without reaching the cluster of " + us +
+                           ", which was founded with --mode=" + std::string(to_text(ours.mode)) +
+                           std::string(kRefusalOfFoundingMode) +
+                           std::to_string(ours.default_ap_epoch.value),
+                       ours.default_ap_epoch};
   }
   if (theirs.mode != ours.mode && !ours.default_has_switched) {
     // The flag of a member can differ from its cluster's first mode after a default switch.
     if (theirs.formed && !ours.formed) {
-      return "the cluster of " + them + " was started with --mode=" +
-             std::string(to_text(theirs.mode)) + ", " + us + " with --mode=" +
-             std::string(to_text(ours.mode)) + ": give " + us + " the same --mode as the cluster";
+      return PeerRefusal{kFlags, "the cluster of " + them + " was started with --mode=" +
+                                     std::string(to_text(theirs.mode)) + ", " + us +
+                                     " with --mode=" + std::string(to_text(ours.mode)) + ": give " +
+                                     us + " the same --mode as the cluster"};
     }
-    return them + " was started with --mode=" + std::string(to_text(theirs.mode)) + ", " + us +
-           " with --mode=" + std::string(to_text(ours.mode)) + ": give every node the same --mode";
+    return PeerRefusal{kFlags, them +
+                                   " was started with --mode=" + std::string(to_text(theirs.mode)) +
+                                   ", " + us + " with --mode=" + std::string(to_text(ours.mode)) +
+                                   ": give every node the same --mode"};
   }
   if (!compatible(ours.versions, theirs.versions)) {
     const bool we_are_newer = ours.versions.active > theirs.versions.supported;
     const Hello& newer = we_are_newer ? ours : theirs;
     const Hello& older = we_are_newer ? theirs : ours;
-    return newer.name + " uses cluster version " +
-           std::to_string(number_of(newer.versions.active)) + ", but " + older.name +
-           " supports up to " + std::to_string(number_of(older.versions.supported)) + ": upgrade " +
-           older.name + " or raise its --max-cluster-version";
+    return PeerRefusal{
+        kOther, newer.name + " uses cluster version " +
+                    std::to_string(number_of(newer.versions.active)) + ", but " + older.name +
+                    " supports up to " + std::to_string(number_of(older.versions.supported)) +
+                    ": upgrade " + older.name + " or raise its --max-cluster-version"};
   }
   if (theirs.asks) return std::nullopt;
   const bool lists_hold = theirs.cluster != ours.cluster || !(theirs.formed || ours.formed);
   if (lists_hold && theirs.members.size() != ours.members.size()) {
-    return them + " was started with " + members_text(theirs.members.size()) + ", " + us +
-           " with " + std::to_string(ours.members.size()) + std::string(kSameList);
+    return PeerRefusal{
+        kMemberList, them + " was started with " + members_text(theirs.members.size()) + ", " + us +
+                         " with " + std::to_string(ours.members.size()) + std::string(kSameList)};
   }
   if (lists_hold && theirs.members != ours.members) {
-    return them + " was started with " + first_missing(theirs.members, ours.members) + ", " + us +
-           " with " + first_missing(ours.members, theirs.members) + std::string(kSameList);
+    return PeerRefusal{kMemberList, them + " was started with " +
+                                        first_missing(theirs.members, ours.members) + ", " + us +
+                                        " with " + first_missing(ours.members, theirs.members) +
+                                        std::string(kSameList)};
   }
   if (lists_hold && theirs.witness != ours.witness) {
     const auto said = [](const Hello& hello) {
       return hello.witness.empty() ? "without --witness"
                                    : "with --witness=" + printable(hello.witness);
     };
-    return them + " was started " + said(theirs) + ", " + us + " " + said(ours) +
-           ": give every node the same --witness";
+    return PeerRefusal{kMemberList, them + " was started " + said(theirs) + ", " + us + " " +
+                                        said(ours) + ": give every node the same --witness"};
   }
   if (theirs.cluster != ours.cluster) {
-    return them + std::string(kRefusalOfOtherCluster) + us +
-           ": check --join and the cluster token";
+    return PeerRefusal{kOtherCluster, them + std::string(kRefusalOfOtherCluster) + us +
+                                          ": check --join and the cluster token"};
+  }
+  if (theirs.self == ours.self && theirs.node == ours.node) {
+    return PeerRefusal{kWrongAddress, us + " connected to itself at another member's address" +
+                                          std::string(kRefusalOfWrongAddress)};
   }
   if (theirs.self == ours.self) {
-    return theirs.node == ours.node
-               ? us + " connected to itself at another member's address" +
-                     std::string(kRefusalOfWrongAddress)
-               : "another node is also named " + us + ": give each node a unique name";
+    return PeerRefusal{kOther,
+                       "another node is also named " + us + ": give each node a unique name"};
   }
   if (theirs.to && theirs.to != ours.self) {
-    return them + " expected a different member at the address of " + us +
-           std::string(kRefusalOfWrongAddress);
+    return PeerRefusal{kWrongAddress, them + " expected a different member at the address of " +
+                                          us + std::string(kRefusalOfWrongAddress)};
   }
   return std::nullopt;
 }

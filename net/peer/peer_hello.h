@@ -11,6 +11,7 @@
 #include <string>
 #include <vector>
 
+#include "core/api/peer_greeting.h"
 #include "core/util/cluster_version.h"
 #include "core/util/result.h"
 #include "core/util/time.h"
@@ -62,6 +63,7 @@ struct Hello {
   Micros wall = 0;  // the sender's wall clock; 0 from version 0.1.0
   std::string urls = {};  // all peer URLs of the sender, with their schemes; empty from 0.1.0
   std::string lifecycle = {};  // PeerGreeting::lifecycle; empty before 0.3.0
+  bool reads_typed_refusals = false;  // net/peer/refusal_codec.h; false before 0.4.0
   bool default_has_switched = false;  // not sent; an asking node may then have either mode
   Epoch default_ap_epoch = {};        // not sent
 };
@@ -78,7 +80,7 @@ Result<Hello> decode_hello(ByteView payload);
 
 // Why `theirs` and `ours` cannot belong together, for people; nullopt when they do.
 //   "n2 was started with 2 members, n1 with 1: give every node the same --join"
-std::optional<std::string> mismatch(const Hello& ours, const Hello& theirs);
+std::optional<PeerRefusal> mismatch(const Hello& ours, const Hello& theirs);
 
 // The client addresses a peer announced, made safe to show: at most 16 of 200 bytes each.
 std::vector<std::string> printable_urls(const Hello& hello);

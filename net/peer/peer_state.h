@@ -96,6 +96,7 @@ struct PeerTransport::State final : LinkUser {
   void greeted_by_acceptor(Link& link, Peer& peer, const Hello& theirs);
   static void heard_of(Peer& peer, Link& link, const Hello& theirs);
   void refuse(Link& link, const std::string& name, const std::string& sentence);
+  void refuse(Link& link, const Hello& theirs, PeerRefusal refusal);
   void say_mismatch(const std::string& name, const std::string& sentence);
   PeerVerdict verdict_on(Peer* peer, const Hello& theirs);
   void adopt(Peer& peer, std::unique_ptr<Link> link);

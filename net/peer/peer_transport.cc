@@ -8,6 +8,7 @@
 #include "core/util/trace.h"
 #include "net/peer/peer_clock.h"
 #include "net/peer/peer_state.h"
+#include "net/peer/refusal_codec.h"
 
 namespace capstan::net {
 
@@ -151,10 +152,11 @@ void PeerTransport::State::link_frame(Link& link, const Frame& frame, std::size_
     return greeted_by_acceptor(link, *peer, *theirs);
   }
   if (link.stage == Link::Stage::kDialled && frame.kind == FrameKind::kRefuse) {
-    const std::string sentence = printable(frame.payload, 1000);
+    const PeerRefusal refusal = decode_refusal(frame.payload);
+    const std::string& sentence = refusal.text;
     peer->seen.mismatch = sentence;
     if (std::ranges::find(members, link.peer, &PeerAddress::id) != members.end()) {
-      events.on_refused(link.peer, frame.cluster == options.cluster, sentence);
+      events.on_refused(link.peer, frame.cluster == options.cluster, refusal);
     }
     drop(link);
     return say_mismatch(peer->address.name, sentence);

@@ -122,7 +122,7 @@ class PeerEvents {
     return {};
   }
   // A member that this node dialled has refused it.
-  virtual void on_refused(MemberId /*peer*/, bool /*same_cluster*/, const std::string& /*why*/) {}
+  virtual void on_refused(MemberId /*peer*/, bool /*same_cluster*/, const PeerRefusal& /*why*/) {}
   // The link stands. A different disk than last time has been reported as state().disk_changes.
   virtual void on_connected(const PeerGreeting& peer) = 0;
   virtual void on_disconnected(MemberId peer, const std::string& why) = 0;

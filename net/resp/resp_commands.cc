@@ -211,11 +211,7 @@ Planned plan_touch(const RespArgs& args) { return data_plan("exists", args); }
 
 // MEMORY USAGE key [SAMPLES count]
 Planned plan_memory(const RespArgs& args) {
-  if (!is_word(args[1], "usage"))
-    return resp_error("ERR unknown subcommand '" + std::string(args[1].substr(0, 128)) +
-                      "'. MEMORY supports only USAGE");
-  if (args.size() == 2)
-    return resp_error("ERR wrong number of arguments for 'memory|usage' command");
+  if (auto error = subcommand_error(args)) return resp_error(*std::move(error));
   if (args.size() == 3) return data_plan("memory.usage", {args[0], args[2], "5"});
   if (args.size() != 5 || !is_word(args[3], "samples")) return resp_error("ERR syntax error");
   if (!resp_number(args[4])) return not_a_number();
@@ -433,6 +429,16 @@ RequestBody body_of(TxnRequest&& ask) {
         }
       },
       ask.success.front().op);
+}
+
+std::optional<std::string> subcommand_error(const RespArgs& args) {
+  if (!is_word(args[0], "memory")) return std::nullopt;
+  if (!is_word(args[1], "usage")) {
+    return "ERR unknown subcommand '" + std::string(args[1].substr(0, 128)) +
+           "'. MEMORY supports only USAGE";
+  }
+  if (args.size() == 2) return "ERR wrong number of arguments for 'memory|usage' command";
+  return std::nullopt;
 }
 
 TxnResult& as_txn(ReplyBody& body, TxnResult& single) {

@@ -85,6 +85,8 @@ struct RespCommand {
 std::span<const RespCommand> resp_commands();  // sorted by name
 // Null: there is none. Upper and lower case are the same.
 const RespCommand* find_resp_command(ByteView name);
+// The error for an unknown subcommand, or one with the wrong arity. The command has its own arity.
+std::optional<std::string> subcommand_error(const RespArgs& args);
 
 // Are these letters the same but for their case? `lower` is in lower case.
 bool is_word(ByteView text, std::string_view lower);

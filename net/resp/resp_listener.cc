@@ -189,8 +189,7 @@ std::optional<std::string> RespListener::watch(const Keys& keys) {
 std::optional<std::string> RespListener::take(WatchMessage message) {
   if (message.end) return "CLUSTERDOWN " + message.end->detail;
   if (message.created && message.canceled) {
-    return (message.cancel_reason.contains("permission") ? "NOPERM " : "ERR ") +
-           message.cancel_reason;
+    return (message.denied ? "NOPERM " : "ERR ") + message.cancel_reason;
   }
   if (message.created) {
     for (auto& [id, upto] : watches_) {

@@ -170,11 +170,7 @@ void RespSession::run_with_plan(const RespCommand& command, const RespArgs& args
   }
   // As in Redis, an unknown subcommand or one with the wrong arity aborts a transaction. Any other
   // bad argument fails only its own command, when the transaction runs.
-  if (plan.error().starts_with("ERR unknown subcommand") ||
-      plan.error().starts_with("ERR wrong number of arguments for '" + std::string(command.name) +
-                               '|')) {
-    return reject(std::move(plan.error()));
-  }
+  if (subcommand_error(args)) return reject(std::move(plan.error()));
   run_local(args, [text = std::move(plan.error())](RespWriter& out) { out.error(text); });
 }
 

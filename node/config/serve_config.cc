@@ -229,11 +229,13 @@ void complete(const Parsed& parsed, ServeConfig& config) {
     config.notes.push_back(
         "note: 2 voters tolerate no failure, because a quorum requires both. Add a third member or "
         "a --witness to tolerate one failure.");
+    config.size_notes.push_back(config.notes.back());
   }
   if (parsed.has("initial-cluster") && config.members.size() == 1) {
     config.notes.push_back(
         "note: --initial-cluster lists only this node, so data is not replicated. For a larger "
         "cluster, list all members on every node.");
+    config.size_notes.push_back(config.notes.back());
   }
   note_loopback(config);
 }

@@ -97,6 +97,7 @@ struct ServeConfig {
   bool peer_address_given = true;  // false: derived from the listen address
   std::uint64_t token_hash() const;
   std::vector<std::string> notes;  // sentences worth saying once: two voters, ...
+  std::vector<std::string> size_notes = {};  // those of `notes` that depend on the member count
 };
 
 Checked<ServeConfig> serve_config(const Parsed& parsed);

@@ -98,7 +98,7 @@ void Lifecycle::disconnected(MemberId peer) {
   has_news_ = true;
 }
 
-void Lifecycle::refused(MemberId by, bool same_cluster, std::string reason, Micros now) {
+void Lifecycle::refused(MemberId by, bool same_cluster, PeerRefusal reason, Micros now) {
   rejections_.refused(by, same_cluster, std::move(reason), now);
   has_news_ = true;
 }
@@ -122,14 +122,14 @@ bool Lifecycle::is_sole_member() const {
 }
 
 PeerVerdict Lifecycle::admit(const PeerGreeting& peer, const LiveLink* link, Micros now) {
-  const auto refuse = [](std::string reason) {
-    return PeerVerdict{PeerVerdict::Kind::kRefuse, std::move(reason)};
+  const auto refuse = [](std::string text, PeerRefusal::Cause cause = PeerRefusal::Cause::kOther) {
+    return PeerVerdict{PeerVerdict::Kind::kRefuse, {cause, std::move(text)}};
   };
   // An AP node learns of its removal by gossip, so it needs a link even if it has lost its disk.
   if (options_.mode == Mode::kCp) {
     if (std::optional<std::string> why = separate_cluster(peer)) return refuse(*std::move(why));
     if (std::ranges::count(members_.removed, peer.member) > 0) {
-      return refuse(removal_text(peer.name));
+      return refuse(removal_text(peer.name), PeerRefusal::Cause::kRemoved);
     }
   }
   // This node may have been away while the peer was added.
@@ -184,10 +184,11 @@ PeerVerdict Lifecycle::second_process(const PeerGreeting& peer, const LiveLink& 
     contender = {run, now};
     return {PeerVerdict::Kind::kDefer};
   }
-  return {PeerVerdict::Kind::kRefuse, std::string(kRefusalOfDuplicate) + peer.name + ": " +
-                                          options_.name + " is connected to the one at " +
-                                          link.peer.address + " and refuses the one at " +
-                                          peer.address + ". Stop one, or give it a unique name"};
+  return {PeerVerdict::Kind::kRefuse,
+          {PeerRefusal::Cause::kDuplicate,
+           std::string(kRefusalOfDuplicate) + peer.name + ": " + options_.name +
+               " is connected to the one at " + link.peer.address + " and refuses the one at " +
+               peer.address + ". Stop one, or give it a unique name"}};
 }
 
 LifecycleGreeting Lifecycle::greeting() const {
@@ -469,10 +470,10 @@ std::optional<std::string> Lifecycle::rejection() const {
               : "");
 }
 
-std::optional<std::string> Lifecycle::wrong_mode() const {
+std::optional<PeerRefusal> Lifecycle::wrong_mode() const {
   const bool is_new = record_.new_disk && !record_.was_damaged && !record_.founding && !formed_;
   if (stopping_ || (!is_new && !mutants::member_changes_mode)) return std::nullopt;
-  return rejections_.containing(kRefusalOfFoundingMode);
+  return rejections_.with_cause(PeerRefusal::Cause::kFoundingMode);
 }
 
 bool Lifecycle::is_filling() const {

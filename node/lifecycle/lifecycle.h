@@ -93,7 +93,7 @@ class Lifecycle {
   PeerVerdict admit(const PeerGreeting& peer, const LiveLink* link, Micros now);
   void connected(const PeerGreeting& peer);
   void disconnected(MemberId peer);
-  void refused(MemberId by, bool same_cluster, std::string reason, Micros now);
+  void refused(MemberId by, bool same_cluster, PeerRefusal reason, Micros now);
   void receive(MemberId from, LifecycleNotice notice);
   void stop() { stopping_ = true; }
 
@@ -129,7 +129,7 @@ class Lifecycle {
   // The process must shut down. refusal() has the reason.
   bool must_exit() const;
   // The refusal that makes a new disk restart in the other mode (node/server/founding_mode.h).
-  std::optional<std::string> wrong_mode() const;
+  std::optional<PeerRefusal> wrong_mode() const;
   std::optional<std::string> data_loss() const;
 
   struct Assessment {

@@ -5,16 +5,17 @@
 
 namespace capstan::node {
 
-void PeerRejections::refused(MemberId by, bool same_cluster, std::string reason, Micros now) {
-  const bool from_member = same_cluster && !reason.ends_with(kRefusalOfWrongAddress);
+void PeerRejections::refused(MemberId by, bool same_cluster, PeerRefusal refusal, Micros now) {
+  using enum PeerRefusal::Cause;
+  const bool from_member = same_cluster && refusal.cause != kWrongAddress;
   Entry& entry = refusals_[by];
   if (entry.from_member && !from_member && !entry.outdated) return;  // an old address of the peer
   entry.at = now;
   entry.outdated = false;
   entry.from_member = from_member;
-  entry.removed = from_member && reason.contains(kRefusalOfRemoved);
-  entry.duplicate = from_member && reason.contains(kRefusalOfDuplicate);
-  entry.reason = std::move(reason);
+  entry.removed = from_member && refusal.cause == kRemoved;
+  entry.duplicate = from_member && refusal.cause == kDuplicate;
+  entry.refusal = std::move(refusal);
 }
 
 // Two removed members can still connect to each other, and so can a copy and a third member.
@@ -39,21 +40,22 @@ bool PeerRejections::removed() const {
 
 std::optional<std::string> PeerRejections::duplicate() const {
   for (const auto& [peer, entry] : refusals_) {
-    if (entry.duplicate) return entry.reason;
+    if (entry.duplicate) return entry.refusal.text;
   }
   return std::nullopt;
 }
 
-std::optional<std::string> PeerRejections::containing(std::string_view text) const {
+std::optional<PeerRefusal> PeerRejections::with_cause(PeerRefusal::Cause cause) const {
   for (const auto& [peer, entry] : refusals_) {
-    if (entry.reason.contains(text)) return entry.reason;
+    if (entry.refusal.cause == cause) return entry.refusal;
   }
   return std::nullopt;
 }
 
 bool PeerRejections::in_other_cluster(MemberId peer) const {
   const auto found = refusals_.find(peer);
-  return found != refusals_.end() && found->second.reason.contains(kRefusalOfOtherCluster);
+  return found != refusals_.end() &&
+         found->second.refusal.cause == PeerRefusal::Cause::kOtherCluster;
 }
 
 std::optional<std::string> PeerRejections::rejection(bool established, std::size_t members) const {
@@ -61,7 +63,7 @@ std::optional<std::string> PeerRejections::rejection(bool established, std::size
   for (const auto& [peer, entry] : refusals_) {
     if (entry.outdated) continue;
     if (entry.from_member) ++count;
-    if (!established || 2 * count > members) return entry.reason;
+    if (!established || 2 * count > members) return entry.refusal.text;
   }
   return std::nullopt;
 }

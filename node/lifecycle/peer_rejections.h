@@ -21,7 +21,7 @@ class PeerRejections {
   // A member that still refuses repeats its refusal sooner than this.
   static constexpr Micros kRepeatedWithin = 2 * kSecond;
 
-  void refused(MemberId by, bool same_cluster, std::string reason, Micros now);
+  void refused(MemberId by, bool same_cluster, PeerRefusal refusal, Micros now);
   void connected(MemberId peer);
   // Drops the refusals of former members. If the node has a link, a report of a second process
   // expires, because the member that made it may be gone.
@@ -32,7 +32,7 @@ class PeerRejections {
   bool removed() const;
   // A member's report that another process runs as this member.
   std::optional<std::string> duplicate() const;
-  std::optional<std::string> containing(std::string_view text) const;
+  std::optional<PeerRefusal> with_cause(PeerRefusal::Cause cause) const;
   // Whether this peer has refused because its cluster ID differs.
   bool in_other_cluster(MemberId peer) const;
   // The reason, for a node without links. `members` includes this node.
@@ -40,7 +40,7 @@ class PeerRejections {
 
  private:
   struct Entry {
-    std::string reason;
+    PeerRefusal refusal;
     Micros at = 0;
     bool from_member = false, removed = false, duplicate = false;
     bool outdated = false;  // another peer has accepted this node since

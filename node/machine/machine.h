@@ -100,7 +100,7 @@ class Machine {
   PeerVerdict admit(const PeerGreeting& peer, const LiveLink* link, Now now) {
     return lifecycle_->admit(peer, link, now);
   }
-  void peer_refused(MemberId peer, bool same_cluster, std::string reason) {
+  void peer_refused(MemberId peer, bool same_cluster, PeerRefusal reason) {
     lifecycle_->lifecycle().refused(peer, same_cluster, std::move(reason), now().monotonic);
   }
   void peer_connected(const PeerGreeting& peer);

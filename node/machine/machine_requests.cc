@@ -180,9 +180,18 @@ std::optional<Refusal> Machine::keyspace_write_refusal() const {
 
 std::optional<Refusal> Machine::check(const Request& request, Mode mode) const {
   const InputLimits& limits = config_.engine.input_limits;
-  std::optional<Refusal> bad =
-      check_request(request.body, request.caller.node_itself ? limits.at_least_default() : limits,
-                    mode, config_.versions.active);
+  const auto check_at = [&](ClusterVersion version) {
+    return check_request(request.body,
+                         request.caller.node_itself ? limits.at_least_default() : limits, mode,
+                         version);
+  };
+  const auto needs_version = [&] {
+    constexpr ClusterVersion kNewest = ClusterVersion::kNewest;
+    if (check_at(config_.versions.active)) return !check_at(kNewest);
+    return level_refusal(request, mode, config_.versions.active) &&
+           !level_refusal(request, mode, kNewest);
+  };
+  std::optional<Refusal> bad = check_at(config_.versions.active);
   const auto* txn = std::get_if<TxnRequest>(&request.body);
   if (!bad) {
     const auto* change = std::get_if<KeyspaceRequest>(&request.body);
@@ -191,7 +200,7 @@ std::optional<Refusal> Machine::check(const Request& request, Mode mode) const {
     if (auto why = bad ? access_->denied(request.caller, request.body) : std::nullopt) return why;
   }
   if (!negotiator_.finished() && config_.mode == Mode::kAp && !lifecycle().record().founding &&
-      (bad ? bad->detail.contains("cluster version") : txn != nullptr && adds_fractions(*txn))) {
+      (bad ? needs_version() : txn != nullptr && adds_fractions(*txn))) {
     bad = {Reason::kRecovering, "this command needs the cluster version, which " +
                                     config_.engine.name +
                                     " knows only when it has reached a majority of the members"};

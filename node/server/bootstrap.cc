@@ -67,9 +67,7 @@ std::expected<ServeConfig, UsageError> restart_config(const Parsed& parsed) {
                                flags.has("initial-advertise-peer-urls") ||
                                (flags.has("listen") && !any_address(config->listen_peer[0].host));
   if (config->cluster != identity->cluster) {
-    std::erase_if(config->notes, [](const std::string& note) {
-      return note.contains("lists only this node") || note.contains("2 voters");
-    });
+    for (const std::string& note : config->size_notes) std::erase(config->notes, note);
   }
   return config;
 }

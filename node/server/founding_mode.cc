@@ -1,17 +1,14 @@
 #include "node/server/founding_mode.h"
 
 #include <array>
-#include <charconv>
 #include <filesystem>
 #include <span>
 #include <system_error>
 #include <utility>
 
 #include "ap/replica/log_record.h"
-#include "core/api/peer_greeting.h"
 #include "core/storage/file.h"
 #include "core/storage/identity.h"
-#include "core/util/check.h"
 #include "node/server/state_file.h"
 
 namespace capstan::node {
@@ -90,13 +87,7 @@ Status record_default_switch(const std::string& data_dir, NodeId node) {
   return file.bytes ? Status() : file.save("");
 }
 
-Status begin_mode_conversion(const std::string& data_dir, NodeId node, const std::string& refusal) {
-  const std::size_t at = refusal.rfind(kRefusalOfFoundingMode);
-  CAPSTAN_ASSERT(at != std::string::npos);
-  const char* end = refusal.data() + refusal.size();
-  Epoch epoch;
-  const auto read = std::from_chars(&refusal[at] + kRefusalOfFoundingMode.size(), end, epoch.value);
-  if (read.ec != std::errc()) return fail(ErrorCode::kMalformed, "the refusal names no epoch");
+Status begin_mode_conversion(const std::string& data_dir, NodeId node, Epoch epoch) {
   return sync_directory_at(data_dir + "/orphaned/" + converted_prefix(node) +
                            converted_suffix(epoch));
 }

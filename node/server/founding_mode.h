@@ -32,8 +32,8 @@ std::optional<StoredMode> stored_mode(const std::string& data_dir);
 
 Status record_default_switch(const std::string& data_dir, NodeId node);
 
-// Step 1. `refusal` contains kRefusalOfFoundingMode.
-Status begin_mode_conversion(const std::string& data_dir, NodeId node, const std::string& refusal);
+// Step 1.
+Status begin_mode_conversion(const std::string& data_dir, NodeId node, Epoch epoch);
 // Step 2. Returns the founding mode, or nullopt if no conversion has begun.
 Result<std::optional<Mode>> continue_mode_conversion(const std::string& data_dir);
 // Step 3. It does nothing unless a converted store belongs to the keyspace, and its path is free.

@@ -177,12 +177,13 @@ void Node::Parts::maintain_stores() {
   }
   if (const auto refusal = on_exit ? machine->lifecycle().wrong_mode() : std::nullopt) {
     const Status begun = write_blocking("its mode conversion", [&] {
-      return begin_mode_conversion(config.data_dir, stores.identity().node, *refusal);
+      return begin_mode_conversion(config.data_dir, stores.identity().node,
+                                   refusal->default_ap_epoch);
     });
     std::exchange(on_exit, nullptr)(
         begun ? kRestart : kExitNo,
-        *refusal + (begun ? ". Restarting to join that cluster."
-                          : ". Cannot convert the directory: " + begun.error().context));
+        refusal->text + (begun ? ". Restarting to join that cluster."
+                               : ". Cannot convert the directory: " + begun.error().context));
   }
   store_cluster_version(machine->versions().active);
 }

@@ -57,7 +57,7 @@ class PeerBridge final : public PeerSender, public net::PeerEvents {
   PeerVerdict on_greeting(const PeerGreeting& peer, const LiveLink* link) override {
     return machine_->admit(peer, link, loop_.now());
   }
-  void on_refused(MemberId peer, bool same_cluster, const std::string& why) override {
+  void on_refused(MemberId peer, bool same_cluster, const PeerRefusal& why) override {
     machine_->peer_refused(peer, same_cluster, why);
   }
   void on_connected(const PeerGreeting& peer) override;

@@ -64,7 +64,8 @@ void decode_and_compare(ByteView payload) {
   CAPSTAN_ASSERT(again->members == hello->members);
   Hello ours;
   ours.name = "n1";
-  for (char c : mismatch(ours, *hello).value_or("")) CAPSTAN_ASSERT(c >= ' ' && c <= '~');
+  const PeerRefusal refusal = mismatch(ours, *hello).value_or(PeerRefusal());
+  for (char c : refusal.text) CAPSTAN_ASSERT(c >= ' ' && c <= '~');
 }
 
 }  // namespace

@@ -117,7 +117,7 @@ TEST_CASE("lifecycle mutants: a removed member starts no rebuild") {
 TEST_CASE("lifecycle mutants: only a new disk restarts in the founding mode of its peer") {
   check_caught(mutants::member_changes_mode, [](LifecycleCluster& cluster) {
     const auto restarts = [&](LifecycleNode& node) {
-      node.lifecycle.refused({2}, true, std::string(kRefusalOfFoundingMode) + "2", cluster.now);
+      node.lifecycle.refused({2}, true, {PeerRefusal::Cause::kFoundingMode}, cluster.now);
       cluster.run(kTick);
       return node.lifecycle.wrong_mode().has_value();
     };

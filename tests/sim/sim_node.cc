@@ -625,8 +625,9 @@ void SimNode::shake_hands(SimNode& other) {
     accepted = accepted && verdict.kind == PeerVerdict::Kind::kAccept;
     if (verdict.kind != PeerVerdict::Kind::kRefuse) continue;
     counters_.add("handshake refused");
-    world_.note(Kind::kText, static_cast<std::uint64_t>(judge->number()), 0, 0, verdict.reason);
-    judged->post([by = judge->id(), why = std::move(verdict.reason)](
+    world_.note(Kind::kText, static_cast<std::uint64_t>(judge->number()), 0, 0,
+                verdict.refusal.text);
+    judged->post([by = judge->id(), why = std::move(verdict.refusal)](
                      node::Machine& machine) { machine.peer_refused(by, true, why); },
                  judge->number());
   }

@@ -30,7 +30,10 @@ struct End : PeerEvents {
   PeerVerdict on_greeting(const PeerGreeting& peer, const LiveLink* link) override {
     return verdict ? verdict(peer, link) : PeerVerdict{};
   }
-  void on_refused(MemberId peer, bool, const std::string&) override { refusals += number(peer); }
+  void on_refused(MemberId peer, bool, const PeerRefusal& why) override {
+    refusals += number(peer);
+    last_refusal = why;
+  }
   void on_connected(const PeerGreeting& peer) override { story += "+" + number(peer.member); }
   void on_disconnected(MemberId peer, const std::string& why) override {
     story += "-" + number(peer);
@@ -52,6 +55,7 @@ struct End : PeerEvents {
 
   std::unique_ptr<PeerTransport> links;
   std::string story, last_why, refusals;
+  PeerRefusal last_refusal;
   std::function<PeerVerdict(const PeerGreeting&, const LiveLink*)> verdict;
   std::function<std::unique_ptr<BackupStream>()> copy;  // of its base
   NodeVersions peer_versions;

@@ -5,6 +5,7 @@
 #include <string>
 
 #include "core/util/random.h"
+#include "net/peer/legacy_refusal.h"
 
 namespace capstan::net {
 namespace {
@@ -66,7 +67,7 @@ TEST_CASE("hello: every truncation is refused, and no mutation does harm") {
     if (const Result<Hello> got = decode_hello(bad)) {
       ++decoded;
       // What people are told stays printable, whatever a peer calls itself.
-      std::string shown = mismatch(hello("n2", 2), *got).value_or("");
+      std::string shown = mismatch(hello("n2", 2), *got).value_or(PeerRefusal()).text;
       for (const std::string& url : printable_urls(*got)) shown += url;
       for (char c : shown) {
         if (c < ' ' || c > '~') FAIL("control character in: " << shown);
@@ -81,7 +82,9 @@ TEST_CASE("hello: what does not fit is one sentence with both nodes, both facts 
   const auto said = [&](auto change) {
     Hello them = hello("n2", 2);
     change(them);
-    return mismatch(us, them).value_or("fits");
+    const PeerRefusal refusal = mismatch(us, them).value_or(PeerRefusal{.text = "fits"});
+    CHECK(legacy_refusal(refusal.text).cause == refusal.cause);
+    return refusal.text;
   };
   CHECK(said([](Hello&) {}) == "fits");
   CHECK(said([](Hello& h) { h.to = MemberId{1}; }) == "fits");
@@ -111,7 +114,8 @@ TEST_CASE("hello: what does not fit is one sentence with both nodes, both facts 
         "n2 expected a different member at the address of n1: check --join");
   CHECK(said([](Hello& h) { h.self = MemberId{1}; }) ==
         "another node is also named n1: give each node a unique name");
-  CHECK(mismatch(us, us) == "n1 connected to itself at another member's address: check --join");
+  CHECK(mismatch(us, us)->text ==
+        "n1 connected to itself at another member's address: check --join");
 }
 
 }  // namespace

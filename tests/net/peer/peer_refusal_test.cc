@@ -105,7 +105,7 @@ TEST_CASE("peers: a deferred handshake tests the link, and a refusal reaches the
     REQUIRE((link != nullptr && link->peer.disk == NodeId{102}));
     if (!first_heard) first_heard = link->heard_at;
     if (link->heard_at == *first_heard) return {PeerVerdict::Kind::kDefer};
-    return {PeerVerdict::Kind::kRefuse, "two running nodes are named n2"};
+    return {PeerVerdict::Kind::kRefuse, {PeerRefusal::Cause::kDuplicate, "n2 runs twice"}};
   };
   PeerOptions twin = c.options(2);
   twin.node = NodeId{999};
@@ -114,7 +114,8 @@ TEST_CASE("peers: a deferred handshake tests the link, and a refusal reaches the
   auto opened = PeerTransport::open(c.loop, twin, other);
   REQUIRE(opened);
   REQUIRE(c.until([&] { return !other.mismatches.empty(); }));
-  CHECK(other.mismatches[0].find("two running nodes are named n2") != std::string::npos);
+  CHECK(other.mismatches[0].find("n2 runs twice") != std::string::npos);
+  CHECK(other.last_refusal.cause == PeerRefusal::Cause::kDuplicate);
   CHECK(other.refusals == "1");
   CHECK(c[1].story == "+2");
   CHECK(c.connected(1, 2));

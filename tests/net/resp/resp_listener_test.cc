@@ -18,7 +18,8 @@ struct ListeningScript : RespScript {
     handler.open_watch = [this](WatchOptions options) {
       CHECK(options.key_events);
       return all.open(std::move(options), [this](const KeyRange& range) {
-        return std::string(range.key.starts_with(allowed) ? "" : kWatchDenied);
+        return range.key.starts_with(allowed) ? std::nullopt
+                                              : std::optional(watch_denial({}, true));
       });
     };
   }

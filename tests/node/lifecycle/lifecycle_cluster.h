@@ -72,7 +72,8 @@ struct LifecycleCluster {
   }
   void link(LifecycleNode& a, LifecycleNode& b) {
     for (const auto& [node, peer] : {std::pair{&a, &b}, std::pair{&b, &a}}) {
-      REQUIRE(node->lifecycle.admit(peer->greeting(), nullptr, now).reason.empty());
+      REQUIRE(node->lifecycle.admit(peer->greeting(), nullptr, now).kind ==
+              PeerVerdict::Kind::kAccept);
       node->lifecycle.connected(peer->greeting());
       node->links[peer->id] = peer;
     }

@@ -157,10 +157,10 @@ TEST_CASE_FIXTURE(LifecycleCluster, "lifecycle: a second process is refused if t
   CHECK(verdict(copy).kind == PeerVerdict::Kind::kDefer);
   CHECK(verdict(copy).kind == PeerVerdict::Kind::kDefer);
   existing.heard_at = now;
-  const PeerVerdict refusal = verdict(copy);
-  CHECK(refusal.reason.starts_with("two running nodes are named n3"));
+  const PeerRefusal refusal = verdict(copy).refusal;
+  CHECK(refusal.text.starts_with("two running nodes are named n3"));
 
-  copy.lifecycle.refused(n1.id, true, refusal.reason, now);
+  copy.lifecycle.refused(n1.id, true, refusal, now);
   run(10 * kSecond);
   CHECK(copy.lifecycle.state() == LifecycleState::kDuplicate);
   CHECK(copy.lifecycle.refusal());
@@ -174,7 +174,7 @@ TEST_CASE_FIXTURE(LifecycleCluster, "lifecycle: a removed CP member is told so a
   LifecycleNode &n1 = add_filled(1), &n3 = add_filled(3);
   n1.lifecycle.set_members({{{{1}}, {{2}}}, {{3}}});
   n3.facts.available = false;
-  n3.lifecycle.refused(n1.id, true, n1.lifecycle.admit(n3.greeting(), nullptr, now).reason, now);
+  n3.lifecycle.refused(n1.id, true, n1.lifecycle.admit(n3.greeting(), nullptr, now).refusal, now);
   run(kTick);
   CHECK(n3.lifecycle.refusal()->reason == Reason::kRemoved);
   CHECK(!n3.lifecycle.must_exit());
