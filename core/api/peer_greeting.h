@@ -17,6 +17,16 @@ struct PeerGreeting {
   std::string address = {};    // where the peer accepts connections
   bool formed = false;         // its cluster stores its own member list
   std::string lifecycle = {};  // opaque to the transport; empty before release 0.3.0
+  // The peer lists this node, but has another cluster ID. The transport refuses it in any case.
+  bool other_cluster = false;
+};
+
+// What a node that refuses a handshake has stored. The numbers are sent to peers.
+enum class PeerData : std::uint8_t {
+  kUnknown = 0,
+  kNone = 1,      // it has neither founded nor met a cluster
+  kCluster = 2,   // it belongs to a cluster
+  kRestored = 3,  // a restore created that cluster
 };
 
 // The link that the same member has already.
@@ -41,6 +51,7 @@ struct PeerRefusal {
   Cause cause = Cause::kOther;
   std::string text = {};
   Epoch default_ap_epoch = {};  // with kFoundingMode; 0 if the default keyspace is in CP mode
+  PeerData data = PeerData::kUnknown;
   friend bool operator==(const PeerRefusal&, const PeerRefusal&) = default;
 };
 

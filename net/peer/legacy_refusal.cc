@@ -27,6 +27,8 @@ PeerRefusal legacy_refusal(std::string text) {
                                       text.data() + text.size(), refusal.default_ap_epoch.value);
     if (read.ec == std::errc()) refusal.cause = PeerRefusal::Cause::kFoundingMode;
   }
+  // An older release does not say whether it has data. Assuming so can only delay a founding.
+  if (refusal.cause != PeerRefusal::Cause::kOther) refusal.data = PeerData::kCluster;
   refusal.text = std::move(text);
   return refusal;
 }

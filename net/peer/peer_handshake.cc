@@ -274,6 +274,12 @@ void PeerTransport::State::heard_of(Peer& peer, Link& link, const Hello& theirs)
 }
 
 PeerVerdict PeerTransport::State::verdict_on(Peer* peer, const Hello& theirs) {
+  if (theirs.cluster != options.cluster && theirs.token_hash == options.token_hash &&
+      theirs.to == options.self) {
+    PeerGreeting stranger = greeting_in(theirs);
+    stranger.other_cluster = true;
+    events.on_greeting(stranger, nullptr);
+  }
   if (auto why = mismatch(hello_to({}, false), theirs)) return {PeerVerdict::Kind::kRefuse, *why};
   if (peer == nullptr || !peer->link || peer->link->ended_unseen) {
     return events.on_greeting(greeting_in(theirs), nullptr);
@@ -292,6 +298,7 @@ void PeerTransport::State::refuse(Link& link, const std::string& who, const std:
 
 void PeerTransport::State::refuse(Link& link, const Hello& theirs, PeerRefusal refusal) {
   if (!theirs.reads_typed_refusals) return refuse(link, theirs.name, refusal.text);
+  refusal.data = events.stored_data();
   if (!mute_to(link.peer)) link.send(FrameKind::kRefuse, options.cluster, encode_refusal(refusal));
   drop(link, true);
   say_mismatch(theirs.name, refusal.text);
@@ -370,20 +377,22 @@ void PeerTransport::State::link_plaintext(Link& link, ByteView first) {
     return say_mismatch(from,
                         expects + from + " sent plaintext that is not the Capstan peer protocol");
   }
-  std::string who = from;  // a hello in pieces has no name yet
+  Hello caller;
+  caller.name = from;  // a hello in pieces has no name yet
   FrameDecoder decoder(kHelloBytesMax);
   decoder.feed(first);
   Frame frame;
   if (decoder.next(frame).value_or(false) && frame.kind == FrameKind::kHello) {
     if (const Result<Hello> theirs = decode_hello(frame.payload)) {
       if (deaf_to(theirs->self)) return drop(link);
-      who = theirs->name;
+      caller = *theirs;
       link.peer = theirs->self;
     }
   }
-  const std::string sentence = expects + who + " connected in plaintext" + std::string(kSameTls);
+  const std::string sentence =
+      expects + caller.name + " connected in plaintext" + std::string(kSameTls);
   if (Peer* peer = find(link.peer)) peer->set_mismatch(sentence, now());
-  refuse(link, who, sentence);
+  refuse(link, caller, {.text = sentence});
 }
 
 // Any plaintext tells them; that they are told of by name is for our own attempt, which they

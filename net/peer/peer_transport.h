@@ -116,6 +116,7 @@ class PeerEvents {
   // This node's PeerGreeting::lifecycle.
   virtual std::string greeting() { return {}; }
   virtual bool default_has_switched() { return false; }  // see KeyspaceRules
+  virtual PeerData stored_data() { return PeerData::kUnknown; }
   virtual Epoch default_ap_epoch() { return {}; }
   // `link` is the one that this member has already, or null.
   virtual PeerVerdict on_greeting(const PeerGreeting& /*peer*/, const LiveLink* /*link*/) {

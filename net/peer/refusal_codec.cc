@@ -1,6 +1,6 @@
 // The layout of a typed refusal (notation: core/util/coding.h).
 //
-//   u8 0, u8 cause, b text, varint default AP epoch
+//   u8 0, u8 cause, b text, varint default AP epoch, u8 PeerData
 //
 // Plain text never begins with the byte 0. A decoder ignores bytes after the last field.
 #include "net/peer/refusal_codec.h"
@@ -19,6 +19,7 @@ void peer_refusal_fields(auto io, Like<PeerRefusal> auto& refusal) {
   io.u8(refusal.cause);
   io.bytes(refusal.text);
   io.varint(refusal.default_ap_epoch);
+  io.u8(refusal.data);
 }
 
 }  // namespace
@@ -36,6 +37,7 @@ PeerRefusal decode_refusal(ByteView payload) {
   peer_refusal_fields(Fields(in), refusal);
   if (!in.ok()) return {.text = "the peer sent a malformed refusal"};
   if (refusal.cause > PeerRefusal::Cause::kFoundingMode) refusal.cause = PeerRefusal::Cause::kOther;
+  if (refusal.data > PeerData::kRestored) refusal.data = PeerData::kCluster;
   refusal.text = printable(refusal.text, kRefusalTextMax);
   return refusal;
 }

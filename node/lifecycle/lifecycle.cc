@@ -84,6 +84,8 @@ void Lifecycle::connected(const PeerGreeting& peer) {
                      !was_ready_);
   contenders_.erase(peer.member);
   rejections_.connected(peer.member);
+  holders_.erase(peer.member);
+  if (link.greeting && link.greeting->founding) holders_[peer.member] = {};
   has_news_ = true;
 }
 
@@ -99,6 +101,10 @@ void Lifecycle::disconnected(MemberId peer) {
 }
 
 void Lifecycle::refused(MemberId by, bool same_cluster, PeerRefusal reason, Micros now) {
+  if (reason.data == PeerData::kNone) holders_.erase(by);
+  if (reason.data >= PeerData::kCluster && !mutants::refusing_member_ignored) {
+    holders_[by] = reason.cause != PeerRefusal::Cause::kDuplicate ? reason : PeerRefusal();
+  }
   rejections_.refused(by, same_cluster, std::move(reason), now);
   has_news_ = true;
 }
@@ -125,6 +131,16 @@ PeerVerdict Lifecycle::admit(const PeerGreeting& peer, const LiveLink* link, Mic
   const auto refuse = [](std::string text, PeerRefusal::Cause cause = PeerRefusal::Cause::kOther) {
     return PeerVerdict{PeerVerdict::Kind::kRefuse, {cause, std::move(text)}};
   };
+  if (peer.other_cluster) {
+    // The flags do not give the ID of a restored cluster, so its wiped first member cannot rejoin
+    // or merge. A node that was itself restored is replacing the peer's cluster.
+    const std::optional<LifecycleGreeting> theirs = greeting_of(peer);
+    if (theirs && theirs->members > 1 && theirs->founding && theirs->founding->is_restored() &&
+        options_.id_from_flags && is_sole_member() && !mutants::restored_cluster_ignored) {
+      enter_conflict(peer);
+    }
+    return refuse(peer.name + " belongs to another cluster", PeerRefusal::Cause::kOtherCluster);
+  }
   // An AP node learns of its removal by gossip, so it needs a link even if it has lost its disk.
   if (options_.mode == Mode::kCp) {
     if (std::optional<std::string> why = separate_cluster(peer)) return refuse(*std::move(why));
@@ -153,18 +169,21 @@ std::optional<std::string> Lifecycle::separate_cluster(const PeerGreeting& peer)
   }
   const bool outnumbered = separate && theirs->members >= 2 * members_.present.size();
   const bool replaced = is_stranger && is_sole_member() && (theirs || has_founders);
-  if (record_.conflict.empty() && (outnumbered || replaced)) {
-    record_.conflict =
-        options_.name + " runs a cluster of its own, but " + peer.name + " at " + peer.address +
-        " has it as a member of a larger one. " + options_.name +
-        " stops and keeps its data directory, which may hold writes that the larger cluster lacks. "
-        "Recover them with capstan restore-backup --from-data-dir, and start " +
-        options_.name + " on a new data directory.";
-    has_news_ = true;
-  }
+  if (outnumbered || replaced) enter_conflict(peer);
   if (!separate && record_.conflict.empty()) return std::nullopt;
   return options_.name + " and " + peer.name +
          " have the same flags, but the histories of their clusters differ";
+}
+
+void Lifecycle::enter_conflict(const PeerGreeting& peer) {
+  if (!record_.conflict.empty()) return;
+  record_.conflict =
+      options_.name + " runs a cluster of its own, but " + peer.name + " at " + peer.address +
+      " has it as a member of a larger one. " + options_.name +
+      " stops and keeps its data directory, which may hold writes that the larger cluster lacks. "
+      "Recover them with capstan restore-backup --from-data-dir, and start " +
+      options_.name + " on a new data directory.";
+  has_news_ = true;
 }
 
 // The link of a process that has died can outlast it, so the link must prove to be alive first.
@@ -194,8 +213,18 @@ PeerVerdict Lifecycle::second_process(const PeerGreeting& peer, const LiveLink& 
 LifecycleGreeting Lifecycle::greeting() const {
   const bool is_member = standing_ == NodeStanding::kMember && record_.founding;
   const bool serves = state_ == LifecycleState::kServing;
-  return {options_.run, record_.founding, is_member ? members_.present.size() : 0,
-          record_.was_damaged, serves ? backlog_.presence() : Presence()};
+  return {options_.run,
+          record_.founding,
+          is_member ? members_.present.size() : 0,
+          record_.was_damaged,
+          serves ? backlog_.presence() : Presence(),
+          awaited()};
+}
+
+PeerData Lifecycle::stored_data() const {
+  if (record_.founding && record_.founding->is_restored()) return PeerData::kRestored;
+  return record_.founding || record_.was_damaged || options_.joins ? PeerData::kCluster
+                                                                   : PeerData::kNone;
 }
 
 // ---- A step -------------------------------------------------------------------------------------
@@ -250,7 +279,10 @@ void Lifecycle::take_notice(MemberId from, const LifecycleNotice& notice,
                             const std::vector<ReplicaFacts>& replicas) {
   Link& link = links_.at(from);
   link.owed_answer = link.owed_answer || notice.asks;
-  if (link.greeting) link.greeting->founding = notice.founding;
+  if (link.greeting) {
+    link.greeting->founding = notice.founding;
+    link.greeting->awaited = notice.awaited;
+  }
   const bool same_cluster = notice.founding && take_founding(*notice.founding);
   if (!notice.replicas) return;
   link.answered = true;
@@ -292,6 +324,25 @@ bool Lifecycle::take_founding(const Founding& theirs) {
   return true;
 }
 
+// A listed member with data, to which this empty AP node has no link.
+MemberId Lifecycle::awaited() const {
+  if (record_.founding || options_.joins || options_.mode != Mode::kAp) return {};
+  for (const auto& [member, refusal] : holders_) {
+    if (is_listed(member) && !has_link(member)) return member;
+  }
+  return {};
+}
+
+// A node passes on only its own observation, so no report outlasts its source.
+MemberId Lifecycle::awaited_by_any() const {
+  for (const auto& [peer, link] : links_) {
+    if (link.greeting && link.greeting->awaited && !mutants::awaited_member_not_shared) {
+      return link.greeting->awaited;
+    }
+  }
+  return awaited();
+}
+
 // Returns true if this node has founded an AP cluster.
 bool Lifecycle::try_founding(const NodeFacts& facts) {
   std::vector<NodeId> founders{options_.disk};
@@ -324,6 +375,7 @@ bool Lifecycle::try_founding(const NodeFacts& facts) {
   const bool has_majority = 2 * founders.size() > listed || mutants::founds_alone;
   const bool has_waited = founders.size() == listed || now_ - *started_at_ >= kFoundingDelay;
   if (existing != nullptr || options_.joins || !has_majority || !has_waited) return false;
+  if (awaited_by_any()) return false;  // L6
   // A damaged record means that the cluster may exist, and any absent member may hold its data.
   const bool may_exist = any_damaged && !mutants::damaged_record_founds;
   if (may_exist && founders.size() < listed) return false;
@@ -397,7 +449,7 @@ void Lifecycle::send_notices(const std::vector<ReplicaFacts>& replicas, Output& 
     const bool asks = (keeps_asking || !link.answered) &&
                       (!link.asked_at || now_ - *link.asked_at >= kNoticeInterval);
     if (!asks && !link.owed_answer) continue;
-    LifecycleNotice notice{asks, record_.founding};
+    LifecycleNotice notice{asks, record_.founding, std::nullopt, awaited()};
     if (asks) link.asked_at = now_;
     if (std::exchange(link.owed_answer, false)) {
       notice.replicas.emplace();
@@ -445,6 +497,39 @@ void Lifecycle::follow_standing(const NodeFacts& facts) {
 
 // ---- Decisions ----------------------------------------------------------------------------------
 
+// After the founding, only a restored member with the same token counts, as in rejection().
+std::optional<std::string> Lifecycle::refusal_of_cluster() const {
+  if (options_.joins || (record_.founding && record_.founding->complete)) return std::nullopt;
+  for (const MemberFacts::Entry& member : members_.present) {
+    const auto found = holders_.find(member.id);
+    if (found == holders_.end() || found->second.text.empty()) continue;
+    const PeerRefusal& refusal = found->second;
+    const bool replaces = options_.id_from_flags && refusal.data == PeerData::kRestored &&
+                          refusal.cause == PeerRefusal::Cause::kMemberList;
+    if (record_.founding && !replaces) continue;
+    return refusal.text + ". " + member.name + " belongs to a cluster that has data, so " +
+           options_.name + " must not run a second one. To join that cluster, start " +
+           options_.name + " on a new data directory, with only the client address of " +
+           member.name + " in --join. To discard that cluster, start " + member.name +
+           " on a new data directory";
+  }
+  return std::nullopt;
+}
+
+std::string Lifecycle::founding_text() const {
+  const std::string waits = options_.name + " started empty, and waits for ";
+  if (const auto why = refusal_of_cluster()) return waits + "its cluster: " + *why;
+  const auto holder =
+      std::ranges::find(members_.present, awaited_by_any(), &MemberFacts::Entry::id);
+  if (holder != members_.present.end()) {
+    return waits + holder->name + ", which has the data of a cluster. Start " + holder->name +
+           " or restore the connection to it. If its data is lost, restart the empty nodes "
+           "together";
+  }
+  return waits + "its cluster or for " +
+         (options_.mode == Mode::kAp ? "a majority of the" : "all") + " members to found one";
+}
+
 std::optional<std::string> Lifecycle::rejection() const {
   // Empty nodes can found a cluster before they reach a member that was restored from a backup. A
   // cluster that has ever connected all its members cannot be stopped that way.
@@ -456,15 +541,18 @@ std::optional<std::string> Lifecycle::rejection() const {
              "restore a one-member cluster and add the others.";
     }
   }
-  if (has_link() || (options_.mode == Mode::kCp && !formed_)) return std::nullopt;
-  const std::optional<std::string> why = rejections_.rejection(formed_, members_.present.size());
+  if (options_.mode == Mode::kCp && !formed_) return std::nullopt;
+  if (const auto mode = wrong_mode())
+    return options_.name + " restarts to join its cluster: " + mode->text;
+  std::optional<std::string> why = options_.mode == Mode::kAp ? refusal_of_cluster() : std::nullopt;
+  const bool is_outside = why || !formed_;
+  if (!why && !has_link()) why = rejections_.rejection(formed_, members_.present.size());
   if (!why) return std::nullopt;
-  if (wrong_mode()) return options_.name + " restarts to join its cluster: " + *why;
   return options_.name + " is rejected by its peers and accepts no writes: " + *why +
          (formed_ ? "."
                   : ". If its token or member names are wrong, start it with the right ones on a "
                     "new data directory.") +
-         (options_.mode == Mode::kAp && !formed_
+         (options_.mode == Mode::kAp && is_outside
               ? " Keep its present directory, which may hold acknowledged writes that no member "
                 "has. Recover them with capstan restore-backup --from-data-dir."
               : "");
@@ -505,11 +593,7 @@ Lifecycle::Assessment Lifecycle::assess_node(const NodeFacts& facts) const {
   if (facts.standing == NodeStanding::kJoining || (is_new && options_.joins)) {
     return {kJoining, name + " is joining the cluster"};
   }
-  if (is_new) {
-    return {kFounding, name + " started empty, and waits for its cluster or for " +
-                           (options_.mode == Mode::kAp ? "a majority of the" : "all") +
-                           " members to found one"};
-  }
+  if (is_new) return {kFounding, founding_text()};
   if (facts.standing == NodeStanding::kRecovering || facts.log_recovering || is_filling()) {
     return {kRebuilding, name + " lacks data that the other members have, and is fetching it"};
   }

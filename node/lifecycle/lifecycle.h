@@ -23,6 +23,8 @@
 //   L3  A restart does not end a fill: the record marks a new disk before its stores take a write.
 //   L4  A member has at most one link, and a live link is never replaced by another process.
 //   L5  The states removed and conflict are final, and neither changes any stored data.
+//   L6  A process that has heard of a listed member with data founds no cluster, until that member
+//       itself says that it is empty.
 #pragma once
 
 #include <cstdint>
@@ -109,6 +111,7 @@ class Lifecycle {
   // ---- Decisions
   const LifecycleRecord& record() const { return record_; }  // to be stored when it changes
   LifecycleGreeting greeting() const;
+  PeerData stored_data() const;
   // The cluster stores its own member list, so handshakes no longer compare the flags.
   bool formed() const { return formed_; }
   bool has_link() const { return !links_.empty(); }
@@ -169,11 +172,16 @@ class Lifecycle {
   bool is_listed(MemberId member) const;
   bool is_sole_member() const;
   std::optional<std::string> separate_cluster(const PeerGreeting& peer);
+  void enter_conflict(const PeerGreeting& peer);
   PeerVerdict second_process(const PeerGreeting& peer, const LiveLink& link, Micros now);
 
   void take_notice(MemberId from, const LifecycleNotice& notice,
                    const std::vector<ReplicaFacts>& replicas);
   bool take_founding(const Founding& theirs);
+  MemberId awaited() const;
+  MemberId awaited_by_any() const;
+  std::string founding_text() const;
+  std::optional<std::string> refusal_of_cluster() const;
   bool try_founding(const NodeFacts& facts);
   void set_filled(GroupId store, bool filled);
   std::vector<ReplicaFill::Source> sources() const;
@@ -193,6 +201,8 @@ class Lifecycle {
   std::map<MemberId, Contender> contenders_;
   std::map<GroupId, Replica> replicas_;
   PeerRejections rejections_;
+  // The peers that had data at the last contact. The text is empty unless they refused this node.
+  std::map<MemberId, PeerRefusal> holders_;
   Backlog backlog_{options_.self};
 
   // Inputs for the next step.

@@ -54,12 +54,11 @@ void lifecycle_fields(auto io, Like<LifecycleGreeting> auto& greeting) {
   maybe_fields(io, greeting.founding, kAsFounding);
   io.varint(greeting.members);
   io.flags(greeting.was_damaged);
-}
-
-// Follows the greeting from release 0.4.0 on.
-void lifecycle_fields(auto io, Like<Presence> auto& presence) {
+  if (!io.has_tail(greeting.presence.has_value())) return;  // release 0.3.0 ends here
+  auto& presence = io.content(greeting.presence);
   io.enumeration(presence.side, Presence::Side::kMajority);
   io.varint(presence.writes);
+  if (io.has_tail(bool(greeting.awaited))) io.u64(greeting.awaited);
 }
 
 void lifecycle_fields(auto io, Like<LifecycleNotice> auto& notice) {
@@ -67,6 +66,7 @@ void lifecycle_fields(auto io, Like<LifecycleNotice> auto& notice) {
   maybe_fields(io, notice.founding, kAsFounding);
   maybe_fields(io, notice.replicas,
                [](auto each, auto& reports) { each.list(reports, kAsReplicaReport); });
+  if (io.has_tail(bool(notice.awaited))) io.u64(notice.awaited);
 }
 
 std::string lifecycle_bytes(const auto& value) {
@@ -93,6 +93,12 @@ Founding Founding::by(std::vector<NodeId> disks, Micros time) {
   return {std::max<std::uint64_t>(xxh3(text), 1), std::max<Micros>(time, 1), std::move(disks)};
 }
 
+Founding Founding::restored(ClusterId cluster) {
+  Founding founding = by({NodeId{cluster.value}}, 0);
+  founding.time = 0;
+  return founding;
+}
+
 bool Founding::shares_founder(const Founding& other) const {
   return std::ranges::find_first_of(founders, other.founders) != founders.end();
 }
@@ -114,7 +120,7 @@ void Founding::merge(const Founding& other) {
 
 std::string encode_lifecycle(const LifecycleRecord& record) { return lifecycle_bytes(record); }
 std::string encode_lifecycle(const LifecycleGreeting& greeting) {
-  return lifecycle_bytes(greeting) + (greeting.presence ? lifecycle_bytes(*greeting.presence) : "");
+  return lifecycle_bytes(greeting);
 }
 std::string encode_lifecycle(const LifecycleNotice& notice) { return lifecycle_bytes(notice); }
 
@@ -122,11 +128,7 @@ std::optional<LifecycleRecord> decode_lifecycle_record(ByteView bytes) {
   return lifecycle_value<LifecycleRecord>(bytes);
 }
 std::optional<LifecycleGreeting> decode_lifecycle_greeting(ByteView bytes) {
-  Reader in(bytes);
-  LifecycleGreeting greeting;
-  lifecycle_fields(Fields(in), greeting);
-  if (in.ok() && !in.done()) lifecycle_fields(Fields(in), greeting.presence.emplace());
-  return in.ok() ? std::optional(std::move(greeting)) : std::nullopt;
+  return lifecycle_value<LifecycleGreeting>(bytes);
 }
 std::optional<LifecycleNotice> decode_lifecycle_notice(ByteView bytes) {
   return lifecycle_value<LifecycleNotice>(bytes);

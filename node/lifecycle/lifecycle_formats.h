@@ -17,16 +17,19 @@
 namespace capstan::node {
 
 // The creation of a cluster. The cluster ID derives from the flags, so it cannot tell two clusters
-// with the same flags apart. A cluster that an older release or a restore created has no founders.
+// with the same flags apart. A cluster that a release before 0.3.0 created has no founders.
 struct Founding {
   static constexpr std::size_t kFoundersMax = 256;
 
   std::uint64_t id = 0;               // random; 0 without founders
-  Micros time = 0;                    // wall clock
+  Micros time = 0;                    // wall clock; 0 for a restored cluster
   std::vector<NodeId> founders = {};  // the data directories that took part; sorted
   bool complete = false;              // all members have been connected to one of them
 
   static Founding by(std::vector<NodeId> disks, Micros time);
+  // Members that restore the same backup with the same flags get the same founding.
+  static Founding restored(ClusterId cluster);
+  bool is_restored() const { return id != 0 && time == 0; }
   // Members that found a cluster together can see different founders, but never disjoint ones.
   bool shares_founder(const Founding& other) const;
   bool precedes(const Founding& other) const;
@@ -58,6 +61,7 @@ struct LifecycleGreeting {
   std::uint64_t members = 0;  // of the sender's cluster; 0: the sender is no full member yet
   bool was_damaged = false;   // as in its record
   std::optional<Presence> presence = {};  // nullopt before release 0.4.0
+  MemberId awaited = {};  // a member with data, which keeps the empty sender from founding
 };
 
 struct ReplicaReport {
@@ -73,6 +77,7 @@ struct LifecycleNotice {
   bool asks = false;
   std::optional<Founding> founding = {};
   std::optional<std::vector<ReplicaReport>> replicas = {};
+  MemberId awaited = {};  // as in the greeting
 };
 
 std::string encode_lifecycle(const LifecycleRecord& record);

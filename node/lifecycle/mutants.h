@@ -38,6 +38,10 @@ CAPSTAN_NODE_MUTANT(heal_unnoticed);            // the minority stays ready afte
 CAPSTAN_NODE_MUTANT(both_sides_wait);           // a heal makes every node unready
 CAPSTAN_NODE_MUTANT(brief_stall_unready);       // a reconnect makes a node unready at once
 
+CAPSTAN_NODE_MUTANT(refusing_member_ignored);    // empty nodes found beside a member with data
+CAPSTAN_NODE_MUTANT(awaited_member_not_shared);  // they do if only one of them has heard of it
+CAPSTAN_NODE_MUTANT(restored_cluster_ignored);   // its wiped first member keeps its own cluster
+
 #undef CAPSTAN_NODE_MUTANT
 
 }  // namespace capstan::node::mutants

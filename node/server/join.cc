@@ -258,10 +258,22 @@ std::optional<std::string> join_denied(const Reply& reply, const AuthenticateReq
          "members add first.";
 }
 
+// A member's client certificate may be signed by the CA of either port.
+std::shared_ptr<net::TlsContext> trust_for(const ServeConfig& config, const Endpoint& at) {
+  if (!config.client_tls || !config.peer_tls) return config.client_tls;
+  net::TlsOptions options = config.client_tls->options();
+  options.authority = config.peer_tls->options().authority;
+  if (options.authority.path.empty()) return config.client_tls;
+  const auto by_peer_ca = net::TlsContext::load(std::move(options));
+  const bool fails =
+      by_peer_ca &&
+      ApiClient(kAskPatience, config.client_tls).ask({at, "GET", "/version", ""}).failure ==
+          ApiAnswer::Failure::kTls;
+  return fails ? *by_peer_ca : config.client_tls;
+}
+
 std::expected<void, std::string> ask_clients(net::Loop& loop, ServeConfig& config,
                                              const AuthenticateRequest& login) {
-  // Nodes of one cluster have TLS alike.
-  ApiClient client(kAskPatience, config.client_tls);
   std::string why = "no response";
   Request add;
   add.body = MemberChangeRequest{.peer = to_text(config.members.front().peer),
@@ -270,6 +282,7 @@ std::expected<void, std::string> ask_clients(net::Loop& loop, ServeConfig& confi
   do {
     for (const HostPort& address : config.join_through) {
       const Endpoint at{address, config.client_tls != nullptr};
+      ApiClient client(kAskPatience, trust_for(config, at));
       if (auto wrong = log_in_to_join(client, at, login)) return std::unexpected(*wrong);
       // Added before, by an earlier start or by somebody: then it is that one.
       for (const ApiCall& call :

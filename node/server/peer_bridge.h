@@ -50,6 +50,7 @@ class PeerBridge final : public PeerSender, public net::PeerEvents {
  private:
   std::string greeting() override { return machine_->greeting(); }
   bool default_has_switched() override { return machine_->rules().default_has_switched(); }
+  PeerData stored_data() override { return machine_->lifecycle().stored_data(); }
   Epoch default_ap_epoch() override {
     const KeyspaceRule& own = machine_->rules().own();
     return own.mode == Mode::kAp ? own.epoch : Epoch();

@@ -9,6 +9,7 @@
 
 #include "core/storage/data_dir.h"
 #include "core/util/hash.h"
+#include "node/lifecycle/lifecycle_formats.h"
 #include "node/machine/stores.h"
 #include "node/server/backup_file.h"
 #include "node/server/backup_loader.h"
@@ -16,6 +17,7 @@
 #include "node/server/etcd_snapshot_backup.h"
 #include "node/server/founding_mode.h"
 #include "node/server/offline_backup.h"
+#include "node/server/state_file.h"
 
 namespace capstan::node {
 namespace {
@@ -130,6 +132,12 @@ Result<Restored> restore_source(const RestoreSource& source, const ServeConfig& 
   root.identity.cluster_version = done.source.cluster_version();
   if (status && done.source.default_has_switched) {
     status = record_default_switch(config.data_dir, root.identity.node);
+  }
+  if (status) {
+    LifecycleRecord record{Founding::restored(done.cluster)};
+    record.founding->complete = root.identity.cluster_version > ClusterVersion::k1;
+    status = open_state_file(config.data_dir, "lifecycle", root.identity.node)
+                 .save(encode_lifecycle(record));
   }
   if (status) status = store_identity(*root.root, root.identity);
   if (status) status = end_restore(root);

@@ -126,6 +126,32 @@ TEST_CASE("lifecycle mutants: only a new disk restarts in the founding mode of i
   });
 }
 
+bool pair_waits_for_refusing_member(LifecycleCluster& cluster) {
+  LifecycleNode &n2 = cluster.add_empty(2), &n3 = cluster.add_empty(3);
+  cluster.link(n2, n3);
+  n2.lifecycle.refused({1}, false, {.text = "no", .data = PeerData::kCluster}, cluster.now);
+  cluster.run(5 * kSecond);
+  return !n2.lifecycle.record().founding && !n3.lifecycle.record().founding;
+}
+
+TEST_CASE("lifecycle mutants: a refusal by a member with data prevents a founding") {
+  check_caught(mutants::refusing_member_ignored, pair_waits_for_refusing_member);
+  check_caught(mutants::awaited_member_not_shared, pair_waits_for_refusing_member);
+}
+
+TEST_CASE("lifecycle mutants: a restored cluster stops its wiped member, but not its successor") {
+  check_caught(mutants::restored_cluster_ignored, [](LifecycleCluster& cluster) {
+    PeerGreeting n2 = cluster.add(2, {Founding::restored({7})}).greeting();
+    n2.other_cluster = true;
+    const auto stops = [&](LifecycleNode& node) {
+      node.lifecycle.admit(n2, nullptr, cluster.now);
+      cluster.run(kTick);
+      return node.lifecycle.must_exit();
+    };
+    return stops(cluster.add_empty(1, 1)) && !stops(cluster.add(1, {Founding::restored({8})}, 1));
+  });
+}
+
 TEST_CASE("lifecycle mutants: a member that founded again stops") {
   check_caught(mutants::second_cluster, [](LifecycleCluster& cluster) {
     cluster.mode = Mode::kCp;

@@ -625,6 +625,7 @@ void SimNode::shake_hands(SimNode& other) {
     accepted = accepted && verdict.kind == PeerVerdict::Kind::kAccept;
     if (verdict.kind != PeerVerdict::Kind::kRefuse) continue;
     counters_.add("handshake refused");
+    verdict.refusal.data = judge->machine()->lifecycle().stored_data();
     world_.note(Kind::kText, static_cast<std::uint64_t>(judge->number()), 0, 0,
                 verdict.refusal.text);
     judged->post([by = judge->id(), why = std::move(verdict.refusal)](

@@ -7,7 +7,7 @@ namespace capstan::net {
 TEST_CASE("refusal codec: the cause of a typed refusal does not depend on its text") {
   for (std::uint8_t cause = 0; cause <= 7; ++cause) {
     for (const char* text : {"", "n1 was removed from the cluster", "x: check --join"}) {
-      const PeerRefusal sent{PeerRefusal::Cause{cause}, text, {300}};
+      const PeerRefusal sent{PeerRefusal::Cause{cause}, text, {300}, PeerData::kRestored};
       const std::string bytes = encode_refusal(sent);
       CHECK(decode_refusal(bytes) == sent);
       CHECK(decode_refusal(bytes + "later fields") == sent);

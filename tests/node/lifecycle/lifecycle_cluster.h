@@ -15,16 +15,17 @@ inline const VersionVector kAllWrites{{Actor{{77}, 1}, Sequence{1000}}};
 
 // A lifecycle with one store. The test sets what the store holds.
 struct LifecycleNode {
-  LifecycleNode(Mode mode, std::uint64_t member, std::uint64_t disk_number, LifecycleRecord record,
-                std::uint64_t listed)
+  LifecycleNode(Mode mode, std::uint64_t member, std::uint64_t disk_number,
+                const LifecycleRecord& record, std::uint64_t listed)
       : id{member},
         disk{disk_number},
         lifecycle({.mode = mode,
                    .self = id,
                    .name = "n" + std::to_string(member),
                    .disk = disk,
-                   .run = ++runs},
-                  std::move(record)) {
+                   .run = ++runs,
+                   .id_from_flags = !record.founding || !record.founding->is_restored()},
+                  record) {
     for (std::uint64_t i = 1; i <= listed; ++i) members.present.push_back({{i}});
     lifecycle.set_members(members);
     if (mode == Mode::kAp) lifecycle.store_opened(kOnlyStore, false);
@@ -55,8 +56,9 @@ struct LifecycleNode {
 };
 
 struct LifecycleCluster {
-  LifecycleNode& add(std::uint64_t member, LifecycleRecord record, std::uint64_t listed = 3) {
-    LifecycleNode& node = nodes.emplace_back(mode, member, ++disks, std::move(record), listed);
+  LifecycleNode& add(std::uint64_t member, const LifecycleRecord& record,
+                     std::uint64_t listed = 3) {
+    LifecycleNode& node = nodes.emplace_back(mode, member, ++disks, record, listed);
     run(kTick);
     return node;
   }

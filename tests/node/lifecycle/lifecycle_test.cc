@@ -169,6 +169,37 @@ TEST_CASE_FIXTURE(LifecycleCluster, "lifecycle: a second process is refused if t
   CHECK(copy.ready());
 }
 
+TEST_CASE("lifecycle: the data of a refusing member prevents a founding, whatever the cause") {
+  for (std::uint8_t cause = 0; cause <= 7; ++cause) {
+    for (const PeerData data : {PeerData::kNone, PeerData::kCluster, PeerData::kRestored}) {
+      for (const bool links_first : {false, true}) {
+        LifecycleCluster cluster;
+        LifecycleNode &n2 = cluster.add_empty(2), &n3 = cluster.add_empty(3);
+        if (links_first) cluster.link(n2, n3);
+        n2.lifecycle.refused({1}, false, {PeerRefusal::Cause{cause}, "no", {}, data}, cluster.now);
+        cluster.run(kSecond);
+        if (!links_first) cluster.link(n2, n3);
+        cluster.run(5 * kSecond);
+        CHECK((n2.founded || n3.founded) == (data == PeerData::kNone));
+        cluster.link(cluster.add_empty(1), n2);
+        cluster.run(5 * kSecond);
+        CHECK((n2.ready() && n3.ready()));
+      }
+    }
+  }
+}
+
+TEST_CASE_FIXTURE(LifecycleCluster,
+                  "lifecycle: one handshake with a filled member prevents a founding") {
+  LifecycleNode &n1 = add_filled(1), &n2 = add_empty(2), &n3 = add_empty(3);
+  link(n1, n2);
+  unlink(n1);
+  link(n2, n3);
+  run(5 * kSecond);
+  CHECK((!n2.ready() && !n3.ready()));
+  CHECK(n3.status().unready.at(0).contains("which has the data of a cluster"));
+}
+
 TEST_CASE_FIXTURE(LifecycleCluster, "lifecycle: a removed CP member is told so and exits") {
   mode = Mode::kCp;
   LifecycleNode &n1 = add_filled(1), &n3 = add_filled(3);
