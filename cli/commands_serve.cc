@@ -7,6 +7,7 @@
 #include <algorithm>
 #include <csignal>
 #include <cstdio>
+#include <functional>
 #include <memory>
 #include <utility>
 
@@ -20,11 +21,12 @@
 #include "node/config/exit_codes.h"
 #include "node/config/log_outputs.h"
 #include "node/config/output.h"
-#include "node/server/bootstrap.h"
 #include "node/server/join.h"
 #include "node/server/node.h"
 #include "node/server/service_notify.h"
 #include "node/server/store_repair.h"
+#include "node/startup/restart_config.h"
+#include "node/startup/start.h"
 
 namespace capstan::node {
 namespace {
@@ -113,10 +115,11 @@ int serve_command(const Invocation& call) {
   }
 
   net::Loop loop;
-  if (auto joined = join_cluster(loop, *config, join_login(*parsed)); !joined) {
-    return call.fail(joined.error(), kExitNo);
-  }
-  Result<std::unique_ptr<Node>> node = Node::start(loop, std::move(*config));
+  Result<StartPlan> plan =
+      prepare_start(posix_file_system(), *std::move(config),
+                    std::bind_front(ask_cluster, std::ref(loop), join_login(*parsed)));
+  if (!plan) return call.fail(plan.error().context, exit_of(plan.error()));
+  Result<std::unique_ptr<Node>> node = Node::start(loop, *std::move(plan));
   if (!node) return call.fail(node.error().context, exit_of(node.error()));
 
   int code = kExitDone;

@@ -9,7 +9,7 @@
 #include "node/config/log_outputs.h"
 #include "node/config/terminal.h"
 #include "node/config/tls_flags.h"
-#include "node/server/bootstrap.h"
+#include "node/startup/restart_config.h"
 
 namespace capstan::node {
 namespace {

@@ -5,7 +5,7 @@ add_compile_definitions(DOCTEST_CONFIG_SUPER_FAST_ASSERTS)  # assertions that co
 # ---- Shared code
 
 capstan_library(capstan_test_disk capstan_fake_disk)
-capstan_unit(capstan_test_disk all FILES support/fault_fs.cc support/temp_dir.cc)
+capstan_unit(capstan_test_disk all FILES support/fault_f*.cc support/temp_dir.cc)
 
 capstan_library(capstan_test_fakes capstan_net)
 capstan_unit(capstan_test_fakes all COLD FILES support/fake_*.cc)
@@ -16,7 +16,7 @@ target_compile_definitions(capstan_checkout PRIVATE CAPSTAN_SOURCE_DIR="${CMAKE_
 
 capstan_library(capstan_test_support capstan_test_disk capstan_checkout PRIVATE OpenSSL::Crypto)
 capstan_unit(capstan_test_support all COLD FILES support/doctest_main.cc support/*.cc
-  EXCEPT support/fake_*.cc support/fault_fs.cc support/temp_dir.cc support/checkout/*.cc)
+  EXCEPT support/fake_*.cc support/fault_f*.cc support/temp_dir.cc support/checkout/*.cc)
 
 # sim_planted replaces mutants.cc, so that file is a library of its own.
 capstan_library(capstan_no_mutants)
@@ -99,7 +99,7 @@ if(NOT CAPSTAN_SANITIZE)
   target_compile_options(capstan_planted PRIVATE -O1)
   capstan_library(capstan_planted_node capstan_planted)
   capstan_unit(capstan_planted_node machine FILES ../node/lifecycle/*.cc ../node/machine/*.cc
-    ../node/server/backup_loader.cc LOCAL kFewRows)
+    ../node/server/backup_loader.cc ../node/startup/store_plan.cc LOCAL kFewRows)
   capstan_unit(capstan_planted_node pubsub FILES ../net/pubsub/*.cc)
   capstan_unit(capstan_planted_node switches FILES sim/mutants.cc)
   target_compile_options(capstan_planted_node PRIVATE -O1)

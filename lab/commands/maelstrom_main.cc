@@ -14,7 +14,6 @@
 #include <vector>
 
 #include "cli/subcommand.h"
-#include "core/storage/data_dir.h"
 #include "core/storage/disk_thread.h"
 #include "core/util/trace.h"
 #include "lab/commands/maelstrom.h"
@@ -29,6 +28,7 @@
 #include "node/machine/machine.h"
 #include "node/server/entropy.h"
 #include "node/server/recovered.h"
+#include "node/startup/data_dir.h"
 #include "sim/network.h"
 
 namespace capstan::lab {
@@ -131,12 +131,11 @@ class MaelstromNode final : public net::TurnUser, public node::PeerSender {
     }
     std::ranges::sort(engine.members, {}, &Member::id);
 
-    DataDirOptions at;
+    node::DataDirOptions at;
     at.path = settings_.data_dir + '/' + init.self;
     at.want = {settings_.mode, engine.cluster, init.self, "", engine.self};
     at.segment_bytes = kSegmentBytes;
-    at.entropy = node::entropy();
-    Result<DataDir> opened = open_data_dir(at);
+    Result<node::DataDir> opened = node::open_data_dir(at);
     if (!opened) give_up(opened.error(), node::kExitNo);
     data_ = std::move(*opened);
     net::DiskThreadOptions disk;
@@ -222,7 +221,7 @@ class MaelstromNode final : public net::TurnUser, public node::PeerSender {
   std::string said_;    // in this turn
   std::string self_;
   std::map<MemberId, Other> others_;
-  DataDir data_;
+  node::DataDir data_;
   std::unique_ptr<net::DiskThread> disk_;
   std::unique_ptr<node::Machine> machine_;
   net::Timer ticks_, wanted_turn_;

@@ -92,7 +92,7 @@ struct ServeConfig {
   std::vector<HostPort> beside;  // nodes of another cluster, to be shown beside this one
   Level log_level = Level::kInfo;
   TraceFormat log_format = TraceFormat::kText;
-  // Set for an existing data directory (node/server/bootstrap.h).
+  // Set for an existing data directory (node/startup/start_plan.h).
   std::optional<std::uint64_t> stored_token_hash = {};
   bool peer_address_given = true;  // false: derived from the listen address
   std::uint64_t token_hash() const;

@@ -131,7 +131,7 @@ class Lifecycle {
   LifecycleState state() const { return state_; }  // as of the last step
   // The process must shut down. refusal() has the reason.
   bool must_exit() const;
-  // The refusal that makes a new disk restart in the other mode (node/server/founding_mode.h).
+  // The refusal that makes a new disk restart in the other mode (node/startup/mode_conversion.h).
   std::optional<PeerRefusal> wrong_mode() const;
   std::optional<std::string> data_loss() const;
 

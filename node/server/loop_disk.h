@@ -5,9 +5,9 @@
 #include <memory>
 #include <utility>
 
-#include "core/storage/data_dir.h"
 #include "core/storage/disk_thread.h"
 #include "net/io/uv_loop.h"
+#include "node/startup/data_dir.h"
 
 namespace capstan::node {
 

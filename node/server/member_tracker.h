@@ -3,24 +3,22 @@
 #pragma once
 
 #include <cstdint>
+#include <future>
 #include <optional>
 #include <string>
 
 #include "net/peer/peer_transport.h"
 #include "node/machine/machine.h"
-#include "node/server/bootstrap.h"
+#include "node/startup/start.h"
 
 namespace capstan::node {
 
 class MemberTracker {
  public:
-  // Replaces the bootstrap settings in `config` with the stored ones. `config` outlives this.
-  explicit MemberTracker(ServeConfig& config) : config_(config), bootstrap_(config) {}
+  // `plan` outlives the tracker.
+  explicit MemberTracker(StartPlan& plan) : plan_(plan) {}
 
-  std::string new_address() const { return bootstrap_.new_address(); }
-  LifecycleConfig lifecycle_config(const Identity& identity) const;
-  // Stores the bootstrap record. A restored directory, or one from release 0.1.0, has none. It
-  // needs either a stored membership or the flags of its first start; otherwise this is kMismatch.
+  // Stores the bootstrap record. Errors: those of complete_bootstrap().
   Status begin(const Identity& identity, const Machine& machine);
   net::PeerOptions peer_options(const Identity& identity, const Machine& machine) const;
 
@@ -28,8 +26,14 @@ class MemberTracker {
   bool update(const Machine& machine, net::PeerTransport& peers, Micros now);
 
  private:
-  const ServeConfig& config_;
-  Bootstrap bootstrap_;
+  // Writes in the background, and retries after a failure.
+  void store_record(Micros now);
+
+  StartPlan& plan_;
+  const ServeConfig& config_ = plan_.config;
+  bool has_record_ = false;
+  Micros retry_at_ = 0;
+  std::future<Status> write_;
   std::optional<std::uint64_t> members_version_;
 };
 

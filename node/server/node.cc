@@ -19,12 +19,11 @@
 #include "node/server/client_service.h"
 #include "node/server/descriptor_budget.h"
 #include "node/server/entropy.h"
-#include "node/server/founding_mode.h"
 #include "node/server/join.h"
 #include "node/server/member_tracker.h"
 #include "node/server/probe_responder.h"
-#include "node/server/state_file.h"
 #include "node/server/store_repair.h"
+#include "node/startup/state_file.h"
 
 namespace capstan::node {
 namespace {
@@ -63,7 +62,7 @@ std::string listener_text(const net::DoorAddress& at, std::uint16_t port) {
 // Builds the components in dependency order, and drives them from the loop. Those from `faults` on
 // exist once the peer port is open.
 struct Node::Parts final : net::TurnUser, net::AdminHandler {
-  Parts(net::Loop& on, ServeConfig with) : loop(on), config(std::move(with)) {}
+  Parts(net::Loop& on, StartPlan with) : loop(on), plan(std::move(with)) {}
   ~Parts() override;
 
   // The steps of the start. Each needs the ones before it.
@@ -100,10 +99,11 @@ struct Node::Parts final : net::TurnUser, net::AdminHandler {
   void heal_report(std::string token, Epoch keyspace, net::OtherAnswer answer) override;
 
   net::Loop& loop;
-  ServeConfig config;
+  StartPlan plan;
+  ServeConfig& config = plan.config;
   PeerBridge peers{loop};
   StoreManager stores{loop, config, [this](NodeId node) { peers.add_name(node, config.name); }};
-  MemberTracker members{config};  // writes into the directory that `stores` locks
+  MemberTracker members{plan};  // writes into the directory that `stores` locks
   std::unique_ptr<Machine> machine;
   std::unique_ptr<IncidentLog> incidents;  // null without --record
   std::unique_ptr<IncidentLog> history;    // null without --record and --lab
@@ -125,9 +125,9 @@ struct Node::Parts final : net::TurnUser, net::AdminHandler {
 Node::Node(std::unique_ptr<Parts> parts) : parts_(std::move(parts)) {}
 Node::~Node() = default;
 
-Result<std::unique_ptr<Node>> Node::start(net::Loop& loop, ServeConfig config) {
+Result<std::unique_ptr<Node>> Node::start(net::Loop& loop, StartPlan plan) {
   raise_descriptor_limit();
-  auto parts = std::make_unique<Parts>(loop, std::move(config));
+  auto parts = std::make_unique<Parts>(loop, std::move(plan));
   Result<std::unique_ptr<Store>> store = parts->open_data();
   if (!store) return std::unexpected(store.error());
   parts->make_machine(*std::move(store));
@@ -154,13 +154,7 @@ Result<std::unique_ptr<Store>> Node::Parts::open_data() {
     };
   }
   enable_store_repair();
-  Result<std::unique_ptr<Store>> store =
-      stores.open_default(default_group_id(config.mode, {}), std::move(first_rows));
-  if (!store) return store;
-  // Of one that joined, its flags do not say who it is.
-  const auto self = std::ranges::find(config.members, config.name, &ConfiguredMember::name);
-  config.self = self->id = stores.identity().member;
-  return store;
+  return stores.open_default(default_group_id(config.mode, {}), std::move(first_rows));
 }
 
 void Node::Parts::maintain_stores() {
@@ -177,7 +171,7 @@ void Node::Parts::maintain_stores() {
   }
   if (const auto refusal = on_exit ? machine->lifecycle().wrong_mode() : std::nullopt) {
     const Status begun = write_blocking("its mode conversion", [&] {
-      return begin_mode_conversion(config.data_dir, stores.identity().node,
+      return begin_mode_conversion(posix_file_system(), config.data_dir, stores.identity().node,
                                    refusal->default_ap_epoch);
     });
     std::exchange(on_exit, nullptr)(
@@ -213,22 +207,17 @@ void Node::Parts::store_cluster_version(ClusterVersion version) {
 void Node::Parts::store_default_switch() {
   if (!machine->rules().default_has_switched() || loop.now().monotonic < next_switch_store) return;
   const Status stored = write_blocking("its mode switch", [this] {
-    return record_default_switch(config.data_dir, stores.identity().node);
+    const SavedBytes file = open_state_file(config.data_dir, kSwitchedFile, stores.identity().node);
+    return file.bytes ? Status() : file.save("");
   });
   next_switch_store = stored ? INT64_MAX : loop.now().monotonic + 5 * kSecond;
   if (!stored) trace(Level::kError, "switch_not_stored", stored.error().context + "; retrying");
 }
 
 void Node::Parts::make_machine(std::unique_ptr<Store> store) {
-  MachineConfig with;
-  with.mode = config.mode;
+  MachineConfig with = machine_config(posix_file_system(), plan, stores.identity());
   with.consistency = config.consistency;
   with.consistency_mode = config.consistency_mode;
-  with.engine.cluster = stores.identity().cluster;
-  with.engine.self = config.self;
-  with.engine.name = config.name;
-  with.engine.node = stores.identity().node;
-  with.engine.incarnation = stores.identity().incarnation;
   with.engine.heartbeat_interval = config.heartbeat_interval;
   with.engine.election_timeout = config.election_timeout;
   with.engine.auto_compaction = config.auto_compaction;
@@ -253,7 +242,6 @@ void Node::Parts::make_machine(std::unique_ptr<Store> store) {
   };
   with.max_clock_offset = config.max_clock_offset;
   with.ap_quota_bytes = config.ap_quota_bytes;
-  with.versions = {config.max_cluster_version, stores.identity().cluster_version};
   with.on_activation = [this](ClusterVersion version) {
     store_cluster_version(version);
     if (peers.transport()) peers.transport()->activate(version);
@@ -264,19 +252,9 @@ void Node::Parts::make_machine(std::unique_ptr<Store> store) {
     if (delay == 0) return loop.defer([] {});
     if (!wanted_turn.armed()) wanted_turn.start(delay, [] {});
   };
-  for (const ConfiguredMember& member : config.members) {
-    with.engine.members.push_back(
-        {member.id, member.name, to_text(member.peer), member.client_urls, member.witness});
-    with.order.push_back(member.id);
-  }
-  with.engine.joins = config.joins;
-  SavedBytes access = open_state_file(config.data_dir, "access", stores.identity().node);
-  with.access = {std::move(access.bytes), blocking_saver("its users", std::move(access.save))};
-  with.lifecycle = members.lifecycle_config(stores.identity());
+  with.access.save = blocking_saver("its users", std::move(with.access.save));
   with.lifecycle.save = blocking_saver("its lifecycle record", std::move(with.lifecycle.save));
   with.authenticates_peers = config.authenticates_peers;
-  with.new_address = members.new_address();
-  std::ranges::sort(with.engine.members, {}, &Member::id);
 
   started = net::Loop::clock();
   machine = std::make_unique<Machine>(std::move(with), std::move(store), peers, &stores);

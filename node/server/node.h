@@ -10,7 +10,7 @@
 #include <string>
 
 #include "core/util/result.h"
-#include "node/config/serve_config.h"
+#include "node/startup/start_plan.h"
 
 namespace capstan::net {
 class Loop;
@@ -22,7 +22,7 @@ class Node {
  public:
   // Opens everything; the ready line may be printed on return. Errors carry the sentence for
   // people; kMismatch and kInvalid mean exit 2, kBusy a port or a directory in use, kIo exit 1.
-  static Result<std::unique_ptr<Node>> start(net::Loop& loop, ServeConfig config);
+  static Result<std::unique_ptr<Node>> start(net::Loop& loop, StartPlan plan);
   ~Node();
 
   // `capstan 0.1.0 n1 cp ready: clients http://127.0.0.1:2379, peers http://..., data ./n1.capstan`

@@ -19,7 +19,6 @@
 #include "node/config/exit_codes.h"
 #include "node/machine/orphan_report.h"
 #include "node/machine/stores.h"
-#include "node/server/entropy.h"
 #include "node/server/recovered.h"
 #include "node/server/store_repair.h"
 
@@ -115,7 +114,6 @@ Result<DataDir*> OfflineBackup::open(GroupId id) {
   options.want = {group_mode(id),   identity_.cluster,   identity_.name, "",
                   identity_.member, identity_.token_hash};
   options.segment_bytes = kWalSegmentBytesKeyspace;
-  options.entropy = entropy();
   options.salvages = true;
   Result<DataDir> data = open_data_dir(options);
   if (!data) return fail(ErrorCode::kIo, options.path + ": " + data.error().context);

@@ -10,10 +10,10 @@
 #include <string>
 
 #include "core/api/keyspace.h"
-#include "core/storage/data_dir.h"
 #include "cp/state/state_machine.h"
 #include "engine/engine.h"
 #include "node/machine/backup_format.h"
+#include "node/startup/data_dir.h"
 
 namespace capstan::node {
 

@@ -1,8 +1,8 @@
 // What a data directory gave back at start, as the engines are told it.
 #pragma once
 
-#include "core/storage/data_dir.h"
 #include "engine/engine.h"
+#include "node/startup/data_dir.h"
 
 namespace capstan::node {
 

@@ -7,17 +7,16 @@
 #include <optional>
 #include <utility>
 
-#include "core/storage/data_dir.h"
 #include "core/util/hash.h"
-#include "node/lifecycle/lifecycle_formats.h"
 #include "node/machine/stores.h"
 #include "node/server/backup_file.h"
 #include "node/server/backup_loader.h"
 #include "node/server/entropy.h"
 #include "node/server/etcd_snapshot_backup.h"
-#include "node/server/founding_mode.h"
 #include "node/server/offline_backup.h"
-#include "node/server/state_file.h"
+#include "node/startup/data_dir.h"
+#include "node/startup/node_files.h"
+#include "node/startup/state_file.h"
 
 namespace capstan::node {
 namespace {
@@ -81,7 +80,6 @@ Result<DataDir> create_restored_store(GroupId id, const Restored& done, const Se
   if (id != kRaftGroup && id != done.source.default_store()) {
     options.segment_bytes = std::min(options.segment_bytes, kWalSegmentBytesKeyspace);
   }
-  options.entropy = entropy();
   options.restores = true;
   return open_data_dir(options);
 }
@@ -129,17 +127,13 @@ Result<Restored> restore_source(const RestoreSource& source, const ServeConfig& 
     if (status && id != root_id) status = end_restore(data);
   }
   DataDir& root = stores.at(root_id);
-  root.identity.cluster_version = done.source.cluster_version();
   if (status && done.source.default_has_switched) {
-    status = record_default_switch(config.data_dir, root.identity.node);
+    status = open_state_file(config.data_dir, kSwitchedFile, root.identity.node).save("");
   }
   if (status) {
-    LifecycleRecord record{Founding::restored(done.cluster)};
-    record.founding->complete = root.identity.cluster_version > ClusterVersion::k1;
-    status = open_state_file(config.data_dir, "lifecycle", root.identity.node)
-                 .save(encode_lifecycle(record));
+    status = found_restored_cluster(posix_file_system(), config.data_dir, root,
+                                    done.source.cluster_version());
   }
-  if (status) status = store_identity(*root.root, root.identity);
   if (status) status = end_restore(root);
   if (!status) return std::unexpected(status.error());
   return done;

@@ -17,11 +17,11 @@
 #include "core/util/trace.h"
 #include "node/config/exit_codes.h"
 #include "node/server/entropy.h"
-#include "node/server/founding_mode.h"
 #include "node/server/loop_disk.h"
 #include "node/server/recovered.h"
 #include "node/server/store_repair.h"
 #include "node/server/store_scrub.h"
+#include "node/startup/start.h"
 
 namespace capstan::node {
 namespace {
@@ -50,21 +50,6 @@ bool wait_to_retry(const std::stop_token& stop) {
   std::condition_variable_any().wait_for(lock, stop, std::chrono::microseconds(kStoreRetryInterval),
                                          [] { return false; });
   return !stop.stop_requested();
-}
-
-// `options.refills` is the estimate from the flags. It applies only if the directory has no marker.
-Result<DataDir> open_and_recover(DataDirOptions options) {
-  options.refills = is_replicated(options.path).value_or(options.refills);
-  Result<DataDir> data = open_data_dir(options);
-  if (!data) return data;
-  if (Status begun = begin_rebuild(options.path, *data); !begun) {
-    return std::unexpected(begun.error());
-  }
-  // Recovery may find corruption before the group's members are known. On a full disk, maintain()
-  // writes the marker later.
-  const Status marked = mark_replicated(options.path, options.refills);
-  if (!marked && marked.error().code != ErrorCode::kNoSpace) return std::unexpected(marked.error());
-  return data;
 }
 
 void add_disk_totals(net::DiskThread::Figures& total, const net::DiskThread::Figures& part) {
@@ -158,37 +143,11 @@ void StoreManager::post(std::function<void()> task) {
 
 std::string StoreManager::path_of(GroupId id) const {
   if (id == default_id_) return config_.data_dir;
-  return config_.data_dir + "/keyspaces/" + std::to_string(id.value);
+  return keyspace_store_path(config_.data_dir, id);
 }
 
 std::string StoreManager::receipt_of(GroupId id) const {
-  return config_.data_dir + "/keyspace-" + std::to_string(id.value) + ".created";
-}
-
-DataDirOptions StoreManager::directory_options(GroupId id) const {
-  const Mode mode = group_mode(id);
-  DataDirOptions options;
-  options.path = path_of(id);
-  options.want = {mode,
-                  config_.cluster,
-                  config_.name,
-                  config_.list_text,
-                  config_.self,
-                  config_.token_hash(),
-                  config_.max_cluster_version};
-  options.segment_bytes = config_.wal_segment_bytes;
-  options.entropy = entropy();
-  options.refills = config_.joins || config_.members.size() > (mode == Mode::kCp ? 2 : 1);
-  if (id == default_id_) return options;
-  options.receipt = receipt_of(id);
-  options.refills = open_.at(default_id_)->replicated.value_or(false) || options.refills;
-  options.want.cluster = identity().cluster;
-  options.want.member = identity().member;
-  options.want.token_hash = identity().token_hash;
-  if (mode == Mode::kAp) {
-    options.segment_bytes = std::min(options.segment_bytes, kWalSegmentBytesKeyspace);
-  }
-  return options;
+  return keyspace_receipt_path(config_.data_dir, id);
 }
 
 net::DiskThreadOptions StoreManager::disk_options(GroupId id,
@@ -206,9 +165,9 @@ net::DiskThreadOptions StoreManager::disk_options(GroupId id,
 Result<std::unique_ptr<Store>> StoreManager::open_default(GroupId id,
                                                           std::function<Status(Base&)> first_rows) {
   default_id_ = id;
-  DataDirOptions options = directory_options(id);
+  DataDirOptions options = store_options(config_);
   options.first_rows = std::move(first_rows);
-  Result<DataDir> data = open_and_recover(std::move(options));
+  Result<DataDir> data = open_data_dir(options);
   if (!data) return std::unexpected(data.error());
   return adopt(id, *std::move(data), std::nullopt);
 }
@@ -238,20 +197,22 @@ void StoreManager::allow_formats(OpenStore& store) const {
 }
 
 void StoreManager::open(GroupId id, std::optional<Durability> durability, Opened opened) {
-  run_job([this, id, durability, root = config_.data_dir, options = directory_options(id),
+  DataDirOptions options = keyspace_store_options(config_, identity(), id);
+  options.refills = options.refills || open_.at(default_id_)->replicated.value_or(false);
+  run_job([this, id, durability, root = config_.data_dir, options,
            opened = std::make_shared<Opened>(std::move(opened))](const std::stop_token& stop) {
-    if (const Status moved = adopt_converted_store(root, creation_epoch(id), options); !moved) {
+    if (const Status moved =
+            adopt_converted_store(posix_file_system(), root, creation_epoch(id), options);
+        !moved) {
       trace(Level::kWarn, "store_orphaned", moved.error().context);
     }
-    Result<DataDir> data = open_and_recover(options);
+    Result<DataDir> data = open_data_dir(options);
     while (!data) {
       trace(Level::kError, "keyspace_closed",
             "cannot open a keyspace, retrying: " + data.error().context, {{"store", options.path}});
       post([this, id, reason = data.error().context] { open_errors_[id] = reason; });
       if (!wait_to_retry(stop)) return;
-      DataDirOptions retry = options;
-      retry.entropy = entropy();
-      data = open_and_recover(std::move(retry));
+      data = open_data_dir(options);
     }
     post([this, id, durability, opened, data = std::make_shared<DataDir>(*std::move(data))] {
       open_errors_.erase(id);

@@ -14,11 +14,11 @@
 #include <thread>
 #include <vector>
 
-#include "core/storage/data_dir.h"
 #include "core/storage/disk_thread.h"
 #include "net/io/uv_loop.h"
 #include "node/config/serve_config.h"
 #include "node/machine/stores.h"
+#include "node/startup/data_dir.h"
 
 namespace capstan::node {
 
@@ -86,7 +86,6 @@ class StoreManager final : public Stores {
 
   std::string path_of(GroupId id) const;
   std::string receipt_of(GroupId id) const;
-  DataDirOptions directory_options(GroupId id) const;
   net::DiskThreadOptions disk_options(GroupId id, std::optional<Durability> durability) const;
   std::unique_ptr<Store> adopt(GroupId id, DataDir data, std::optional<Durability> durability);
   void allow_formats(OpenStore& store) const;

@@ -15,17 +15,11 @@
 #include <system_error>
 #include <vector>
 
-#include "ap/replica/refill.h"
 #include "core/storage/base.h"
-#include "core/storage/damaged_base.h"
-#include "core/util/trace.h"
+#include "node/startup/store_files.h"
 
 namespace capstan::node {
 namespace {
-
-constexpr const char* kReplicatedMarker = "replicated";
-constexpr const char* kStandaloneMarker = "standalone";
-constexpr const char* kQuarantinedBackend = "base.quarantined";
 
 // Prepared in advance, because a signal handler must not allocate.
 std::string restart_command_line;
@@ -60,6 +54,16 @@ void restart_from_main_thread() {
     ::poll(nullptr, 0, kWaitMillis);
   }
   restart_process(0);
+}
+
+// Safe in a signal handler.
+bool mark_damaged(int root, const char* why) {
+  const int file = ::openat(root, kDamagedMarker, O_WRONLY | O_CREAT | O_CLOEXEC, 0600);
+  if (file < 0) return false;
+  // Only the name matters. The text is for operators and may not fit on a full disk.
+  if (::write(file, why, std::strlen(why)) > 0) ::fsync(file);
+  ::close(file);
+  return ::fsync(root) == 0;
 }
 
 // Safe in a signal handler.
@@ -141,28 +145,6 @@ Status mark_replicated(const std::string& directory, bool replicated) {
 
 void restart_to_repair(const std::string& directory, const Error& error) {
   if (error.code == ErrorCode::kCorrupt) mark_and_restart(directory.c_str(), error.context.c_str());
-}
-
-Status begin_rebuild(const std::string& directory, DataDir& data) {
-  if (data.damaged.empty()) return {};
-  trace(Level::kError, "base_damaged",
-        "quarantined the corrupted LMDB backend; rebuilding this replica from its peers",
-        {{"store", directory}});
-  if (data.identity.mode == Mode::kAp) {
-    const ap::WholeRecords intact_records = [&](Space space, const Visitor& visit) {
-      const Status read = read_damaged_base(data.damaged, space, visit);
-      if (!read) trace(Level::kError, "base_lost", read.error().context, {{"store", directory}});
-    };
-    Status salvaged = data.base->commit(ap::refill_rows(intact_records, data.log.records));
-    if (!salvaged) return salvaged;
-  }
-  // The old name must remain until end_refill(), because a crash repeats the salvage.
-  const std::string quarantined = directory + "/" + kQuarantinedBackend;
-  if (::link(data.damaged.c_str(), quarantined.c_str()) != 0 && errno != EEXIST &&
-      errno != ENOENT) {
-    trace(Level::kWarn, "base_not_kept", quarantined + ": " + std::strerror(errno));
-  }
-  return end_refill(data);
 }
 
 bool is_rebuilding(const std::string& directory) {

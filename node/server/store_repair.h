@@ -11,7 +11,6 @@
 #include <optional>
 #include <string>
 
-#include "core/storage/data_dir.h"
 #include "core/util/result.h"
 
 namespace capstan::node {
@@ -29,8 +28,6 @@ Status mark_replicated(const std::string& directory, bool replicated);
 // store is already being rebuilt, because repeated corruption indicates a failing disk.
 void restart_to_repair(const std::string& directory, const Error& error);
 
-// Salvages unreplicated AP writes from `data.damaged`, if there is one, and quarantines the file.
-Status begin_rebuild(const std::string& directory, DataDir& data);
 bool is_rebuilding(const std::string& directory);
 Status finish_rebuild(const std::string& directory);
 

@@ -20,6 +20,7 @@
 #include "tests/sim/readiness_scenarios.h"
 #include "tests/sim/recovery_scenarios.h"
 #include "tests/sim/redelivery_scenarios.h"
+#include "tests/sim/startup_scenarios.h"
 
 namespace capstan::sim {
 namespace {
@@ -245,6 +246,15 @@ TEST_CASE("cluster mutants: a switch preserves orphaned TTLs and request IDs") {
 TEST_CASE("cluster mutants: the loss of the only copy raises the alarm") {
   check_scenario_catches(node::mutants::loss_unnoticed, only_copy_is_lost);
   check_scenario_catches(node::mutants::link_proves_disk, only_copy_is_lost);
+}
+
+TEST_CASE("cluster mutants: no second cluster runs beside a listed member with data") {
+  check_scenario_catches(node::mutants::refusing_member_ignored,
+                         [] { return empty_pair_meets_lone_member(true); });
+  check_scenario_catches(node::mutants::awaited_member_not_shared,
+                         [] { return empty_pair_meets_lone_member(false); });
+  check_scenario_catches(node::mutants::restored_cluster_ignored,
+                         [] { return lone_founder_meets_restored_cluster(Mode::kCp); });
 }
 
 TEST_CASE("cluster mutants: quorums overlap") {

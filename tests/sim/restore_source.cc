@@ -50,37 +50,32 @@ bool RestoreSource::lists(MemberId member) const {
 
 void RestoreSource::restore(SimNode& node, Rng& rng) const {
   CAPSTAN_ASSERT(lists(node.id()));
-  MemoryBase base;
+  const auto files = std::make_shared<Backup>();
+  node::DataDirOptions options = node::store_options(node.flags());
+  options.restores = true;
+  options.serves = false;
+  options.draws = {{rng.next()}, options_.mode == Mode::kCp ? rng.next() : 0};
+  options.sector_bytes = options_.sector_bytes;
+  options.reserve_bytes = 0;
+  Result<node::DataDir> data = node::open_data_dir(options, files->files);
+  CAPSTAN_ASSERT(data);
   const GroupId store = node::BackupManifest{.mode = options_.mode}.default_store();
-  node::BackupLoader loader(options_.mode, {{store, &base}});
+  node::BackupLoader loader(options_.mode, {{store, data->base.get()}});
   node::BackupDecoder decoder(std::bind_front(&node::BackupLoader::add, &loader));
   const Status read = decoder.feed(backup_);
   const auto loaded = loader.finish(members_, 0);
   CAPSTAN_ASSERT(read && decoder.complete() && loaded);
 
-  auto files = std::make_shared<Backup>(test::FaultFs(), base.contents());
-  const Identity identity{.mode = options_.mode,
-                          .cluster = kCluster,
-                          .name = node.name(),
-                          .node = {rng.next()},
-                          .incarnation = 1,
-                          .member = {},
-                          .cluster_version = ClusterVersion::kNewest};
-  const Status stored = store_identity(*files->fs.directory(kRoot), identity);
-  CAPSTAN_ASSERT(stored);
-  if (options_.mode == Mode::kCp) {
-    const std::unique_ptr<Directory> directory = files->fs.directory(kWal);
-    const Result<Wal::Recovery> log =
-        Wal::open(*directory, {.cluster = kCluster,
-                               .node = identity.node,
-                               .segment_bytes = options_.segment_bytes,
-                               .salt_seed = rng.next()});
-    const bool written =
-        log && log->wal->append(node::restored_wal(loaded->applied, node.id(), identity.node)) &&
-        log->wal->sync();
-    CAPSTAN_ASSERT(written);
-  }
-  node.restore(std::move(files));
+  Wal& wal = *data->log.wal;
+  const bool written =
+      options_.mode == Mode::kAp ||
+      (wal.append(node::restored_wal(loaded->applied, node.id(), data->identity.node)) &&
+       wal.sync());
+  const bool ended =
+      node::found_restored_cluster(files->files, kRoot, *data, ClusterVersion::kNewest) &&
+      node::end_restore(*data);
+  CAPSTAN_ASSERT(written && ended);
+  node.restore(files);
 }
 
 }  // namespace capstan::sim

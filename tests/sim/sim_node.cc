@@ -5,7 +5,6 @@
 #include <utility>
 
 #include "ap/engine/engine.h"
-#include "core/storage/incarnation.h"
 #include "core/util/check.h"
 #include "core/util/hash.h"
 #include "cp/engine/engine.h"
@@ -91,25 +90,49 @@ int SimNode::index_of(MemberId id) const {
   return -1;
 }
 
-EngineConfig SimNode::engine_config(const Identity& identity) const {
-  EngineConfig config;
-  config.cluster = kCluster;
-  config.self = self().id;
+// A node keeps the list of the cluster's first start. A later member adds itself to it.
+node::ServeConfig SimNode::flags() const {
+  node::ServeConfig config;
+  config.mode = options_.mode;
   config.name = name();
-  config.node = identity.node;
-  config.incarnation = identity.incarnation;
-  // The same flags for ever: those of the first start.
+  config.data_dir = kRoot;
+  config.wal_segment_bytes = options_.segment_bytes;
+  config.cluster = lists_only_itself ? node::cluster_id(config.token, {name()}) : kCluster;
+  config.self = id();
   for (int i = 0; i < options_.nodes; ++i) {
     const std::string& other = members_[static_cast<std::size_t>(i)].name;
-    const bool witness = options_.witness && i == options_.nodes - 1;
+    const MemberId first_id{xxh3(other)};
+    if (other == name() ? first_id != id() : lists_only_itself) continue;
     config.members.push_back(
-        {.id = {xxh3(other)}, .name = other, .peer = other + ":2380", .witness = witness});
+        {first_id, other, {other, 2380}, {}, options_.witness && i == options_.nodes - 1});
   }
-  config.joins =
-      std::ranges::find(config.members, config.self, &Member::id) == config.members.end();
-  if (config.joins) config.members.push_back({config.self, config.name, config.name + ":2380"});
-  std::sort(config.members.begin(), config.members.end(),
-            [](const Member& a, const Member& b) { return a.id < b.id; });
+  config.joins = std::ranges::count(config.members, id(), &node::ConfiguredMember::id) == 0;
+  if (config.joins) config.members.push_back({id(), name(), {name(), 2380}, {}});
+  return config;
+}
+
+// The answers take no time, so no member dials meanwhile. A joining node always gets one, with the
+// oldest list that contains it.
+node::StartAnswer SimNode::ask_cluster(const node::StartQuestion& question,
+                                       const node::ServeConfig& given) const {
+  if (given.joins) return node::ClusterAnswer{kCluster, given.members, options_.mode};
+  for (const node::ConfiguredMember& listed : question.members) {
+    const SimNode& peer = *std::ranges::find(members_, listed.name, &SimMember::name)->node;
+    if (!peer.running() || peer.paused() || !peer.machine()->lifecycle().formed() ||
+        net_->blocked(number(), peer.number()) || net_->blocked(peer.number(), number())) {
+      continue;
+    }
+    node::ClusterAnswer answer{peer.identity_.cluster, {}, peer.identity_.mode};
+    for (const Member& member : peer.machine()->members()) {
+      const std::optional<PeerUrls> at = peer_urls_of(member.peer);
+      if (at) answer.members.push_back({member.id, member.name, *at, {}, member.witness});
+    }
+    return answer;
+  }
+  return std::unexpected("no member responded");
+}
+
+void SimNode::tune_engine(EngineConfig& config) const {
   config.checkpoint_table_bytes = options_.checkpoint_bytes;
   config.checkpoint_interval = options_.checkpoint_interval;
   config.sync_list_keys = options_.sync_list_keys;
@@ -131,7 +154,6 @@ EngineConfig SimNode::engine_config(const Identity& identity) const {
     config.memtable_bytes_max = options_.checkpoint_bytes / 5 * 12;  // as for a server in AP mode
   }
   config.seed = world_.rng.nodes.next();
-  return config;
 }
 
 WalOptions SimNode::wal_options(const Identity& identity) {
@@ -145,30 +167,32 @@ WalOptions SimNode::wal_options(const Identity& identity) {
   return options;
 }
 
+Result<StoreDamage::Opened> SimNode::open_store() {
+  Result<node::StartPlan> plan =
+      node::prepare_start(files_, flags(), std::bind_front(&SimNode::ask_cluster, this));
+  if (!plan) return std::unexpected(plan.error());
+  plan_ = *std::move(plan);
+  node::DataDirOptions options = node::store_options(plan_.config);
+  options.past_segments = options_.past_segments;
+  node::StoreDraws& draws = options.draws.emplace();
+  if (!node::has_identity(kRoot, files_).value_or(false)) draws.node = {world_.rng.nodes.next()};
+  if (options_.mode == Mode::kAp) draws.incarnation = world_.rng.nodes.next();
+  draws.salt = world_.rng.nodes.next();
+  if (!first_rows_.empty()) {
+    options.first_rows = [this](Base& base) { return base.commit(std::exchange(first_rows_, {})); };
+  }
+  return damage_.open(world_, counters_, options_, files_, std::move(options));
+}
+
 void SimNode::start() {
   CAPSTAN_ASSERT(!running());
   begin_life();
-  std::unique_ptr<Directory> root = fs_->directory(kRoot);
-  Result<Identity> found = load_identity(*root);
-  Identity identity;
-  if (found) {
-    identity = *found;
-  } else {
-    identity.mode = options_.mode;
-    identity.cluster = kCluster;
-    identity.name = name();
-    identity.node = {world_.rng.nodes.next()};
-  }
-  identity.incarnation = identity.mode == Mode::kAp
-                             ? next_ap_incarnation(identity.incarnation, world_.rng.nodes.next())
-                             : identity.incarnation + 1;
-  wal_directory_ = fs_->directory(kWal);
-  Result<StoreDamage::Opened> log =
-      damage_.open(world_, counters_, options_.mode, *wal_directory_, wal_options(identity), base_);
+  Result<StoreDamage::Opened> log = open_store();
   if (!log) return world_.fail("starts again", name() + ": " + log.error().context);
-  if (Status stored = store_identity(*root, identity); !stored) {
-    return world_.fail("starts again", name() + ": " + stored.error().context);
-  }
+  data_ = std::move(log->data);
+  const Identity& identity = data_.identity;
+  if (identity.member != id()) return world_.fail("starts again", name() + " is another member");
+  stores_.begin(plan_.config, identity);
 
   Recovered& recovered = log->recovered;
   impaired_at_start_ = !recovered.impaired.empty();
@@ -181,35 +205,29 @@ void SimNode::start() {
     note(group, position);
     for (const Record& record : group) observer_.synced(number(), record);
   };
-  disk_ = std::make_unique<FakeDisk>(*base_, std::move(own), *wal_directory_, std::move(log->wal));
-  node::MachineConfig config;
-  config.mode = options_.mode;
+  disk_ = std::make_unique<FakeDisk>(*data_.base, std::move(own), *data_.wal_directory,
+                                     std::move(data_.log.wal));
+  node::MachineConfig config = node::machine_config(files_, plan_, identity);
   config.new_address = new_address;
   config.consistency = options_.consistency;
-  config.engine = engine_config(identity);
+  tune_engine(config.engine);
+  config.order.clear();
   for (const SimMember& member : members_) {
     config.order.push_back(member.id);
   }
   set_up_versions(config, identity);
   // The schedules that change users (guarded_keys.cc, ap_users.cc).
-  if (options_.auth || (options_.mode == Mode::kAp && world_.seed() % 4 == 2)) {
-    config.access.rules = saved_access_;
-    config.access.save = [this](ByteView rules) {
-      saved_access_ = rules;
-      return Status();
-    };
-  }
-  config.lifecycle.record = saved_lifecycle_;
-  config.lifecycle.save = [this](ByteView record) {
-    saved_lifecycle_ = record;
-    return Status();
-  };
+  if (!options_.auth && (options_.mode != Mode::kAp || world_.seed() % 4 != 2)) config.access = {};
   config.engine.interpret_script = net::script::interpret;
   if (options_.cold_rows) {  // a request takes many slices, which a server runs without a pause
     config.engine.wants_turn = [this](Micros delay) { wake_after(std::max<Micros>(delay, 100)); };
   }
-  host(std::make_unique<node::Machine>(config, *base_, *disk_, *this, std::move(recovered),
+  host(std::make_unique<node::Machine>(config, *data_.base, *disk_, *this, std::move(recovered),
                                        &stores_));
+  const Result<bool> completed = node::complete_bootstrap(plan_, identity, *machine());
+  if (!completed) world_.fail("starts again", name() + ": " + completed.error().context);
+  has_bootstrap_ = completed.value_or(false);
+  store_bootstrap();
   if (const cp::Engine* engine = machine()->cp_engine()) {
     const bool normal = engine->raft().standing() == cp::Standing::kNormal;
     world_.note(Kind::kText, static_cast<std::uint64_t>(number()), 0, 0,
@@ -221,6 +239,7 @@ void SimNode::start() {
 }
 
 void SimNode::set_up_versions(node::MachineConfig& config, const Identity& identity) {
+  config.versions.active = ClusterVersion::kNewest;
   if (options_.upgrade) {
     const bool old_binary = life() == 1 && number() < options_.nodes && number() % 2 == 0 &&
                             identity.cluster_version <= options_.old_version;
@@ -250,9 +269,16 @@ void SimNode::set_up_versions(node::MachineConfig& config, const Identity& ident
   };
 }
 
+void SimNode::store_bootstrap() {
+  node::follow_bootstrap(plan_, *machine());
+  if (!has_bootstrap_ || plan_.bootstrap_is_stored) return;
+  plan_.bootstrap_is_stored =
+      node::store_bootstrap_record(*data_.root, plan_.bootstrap).has_value();
+}
+
 void SimNode::store_version() {
   version_recorder_.update(identity_, self().versions.active, world_.now(), [this](Identity newer) {
-    const Status stored = store_identity(*fs_->directory(kRoot), newer);
+    const Status stored = store_identity(*files_.disk.directory(kRoot), newer);
     if (stored) identity_ = std::move(newer);
     if (!stored) counters_.add("version not stored");
     return stored;
@@ -308,7 +334,7 @@ void SimNode::die_of(const Error& error) {
 void SimNode::tear_down() {
   end_life();
   disk_.reset();
-  wal_directory_.reset();
+  data_ = {};
   clock_measured_at_.clear();
   dialled_.clear();
   links_.clear();
@@ -327,13 +353,12 @@ void SimNode::crash(bool abruptly) {
   tear_down();
   heal_disk();
   if (abruptly) {
-    const std::uint64_t lost = fs_->counts().sectors_lost;
-    fs_->crash(world_.rng.disk);
-    if (fs_->counts().sectors_lost > lost) counters_.add("unsynced sectors lost");
+    const std::uint64_t lost = files_.disk.counts().sectors_lost;
+    files_.disk.crash(world_.rng.disk);
+    if (files_.disk.counts().sectors_lost > lost) counters_.add("unsynced sectors lost");
   } else {
-    fs_->kill();
+    files_.disk.kill();
   }
-  base_ = std::make_unique<MemoryBase>(base_->contents());
   stores_.crash(abruptly);
   if (was_running) {
     counters_.add(abruptly ? "power lost" : "process killed");
@@ -342,15 +367,16 @@ void SimNode::crash(bool abruptly) {
 }
 
 void SimNode::fail_next_sync() {
-  fs_->set_hook([armed = true](const test::FaultFs::Call& call) mutable -> std::optional<Error> {
-    if (!armed || call.op != test::FaultFs::Op::kSync) return std::nullopt;
-    armed = false;
-    return Error{ErrorCode::kIo, "fdatasync: Input/output error (injected)"};
-  });
+  files_.disk.set_hook(
+      [armed = true](const test::FaultFs::Call& call) mutable -> std::optional<Error> {
+        if (!armed || call.op != test::FaultFs::Op::kSync) return std::nullopt;
+        armed = false;
+        return Error{ErrorCode::kIo, "fdatasync: Input/output error (injected)"};
+      });
 }
 
 void SimNode::deny_sync_space(Micros until) {
-  fs_->set_hook([this, until](const test::FaultFs::Call& call) -> std::optional<Error> {
+  files_.disk.set_hook([this, until](const test::FaultFs::Call& call) -> std::optional<Error> {
     const bool is_wal_sync = call.op == test::FaultFs::Op::kSync && call.path.ends_with(".wal");
     if (!is_wal_sync || world_.now() >= until || world_.rng.disk.chance(0.5)) return std::nullopt;
     return Error{ErrorCode::kNoSpace, "fdatasync: No space left on device (injected)"};
@@ -358,7 +384,7 @@ void SimNode::deny_sync_space(Micros until) {
 }
 
 void SimNode::heal_disk() {
-  fs_->set_hook({});
+  files_.disk.set_hook({});
   volume_.stalled_until = 0;
   if (disk_) disk_->stall(0);
 }
@@ -378,10 +404,8 @@ void SimNode::stop_cleanly(std::move_only_function<void()> done) {
 void SimNode::wipe() {
   CAPSTAN_ASSERT(!running());
   damage_ = {};
-  saved_access_.reset();
-  saved_lifecycle_.reset();
-  fs_ = std::make_unique<test::FaultFs>();
-  base_ = std::make_unique<MemoryBase>();
+  files_ = {};
+  first_rows_.clear();
   stores_.wipe();
 }
 
@@ -392,29 +416,27 @@ void SimNode::renew() {
 }
 
 void SimNode::begin_like(const SimNode& other) {
-  CAPSTAN_ASSERT(!running() && base_->bytes_used() == 0);
-  std::unique_ptr<MemoryBase> copy =
-      test::copied_base(*other.base_, other.machine()->versions().active);
+  CAPSTAN_ASSERT(!running() && !files_.exists(kWal));
+  const auto copy = test::copied_base(static_cast<MemoryBase&>(*other.data_.base),
+                                      other.machine()->versions().active);
   if (!copy) return;
-  base_ = std::move(copy);
+  for (std::uint8_t space = 0; const MemoryBase::Rows& rows : copy->contents().live) {
+    for (const auto& [key, value] : rows) first_rows_.push_back({Space{space}, key, value});
+    ++space;
+  }
   counters_.add("begun with a copy");
 }
 
 std::shared_ptr<const Backup> SimNode::back_up() const {
-  return std::make_shared<const Backup>(*fs_, base_->contents(), saved_access_, saved_lifecycle_,
-                                        stores_.copy());
+  return std::make_shared<const Backup>(files_, stores_.copy());
 }
 
 void SimNode::restore(std::shared_ptr<const Backup> backup) {
   CAPSTAN_ASSERT(!running());
   damage_ = {};
-  saved_access_ = backup->access;
-  saved_lifecycle_ = backup->lifecycle;
   enforced_revision_ = 0;
-  fs_ = std::make_unique<test::FaultFs>(backup->fs);
-  fs_->set_hook({});
-  fs_->crash(world_.rng.disk);
-  base_ = std::make_unique<MemoryBase>(backup->base);
+  files_ = test::FaultFileSystem(backup->files);
+  files_.disk.crash(world_.rng.disk);
   stores_.restore(backup->stores);
 }
 
@@ -437,7 +459,7 @@ bool SimNode::may_meet(const SimNode& other) const {
 // last group is spared: before it is sealed, its rot cannot be told from a write that a crash tore.
 bool SimNode::rot() {
   CAPSTAN_ASSERT(!running());
-  test::FaultFs twin = *fs_;
+  test::FaultFs twin = files_.disk;
   twin.set_hook({});
   const std::unique_ptr<Directory> root = twin.directory(kRoot);
   const Result<Identity> identity = load_identity(*root);
@@ -456,11 +478,11 @@ bool SimNode::rot() {
   const auto offset = world_.rng.faults.below(body.size());
   const auto mask = static_cast<std::uint8_t>(1u << world_.rng.faults.below(8));
   bool flipped = false;
-  for (const std::string& name : fs_->names(kWal)) {
+  for (const std::string& name : files_.disk.names(kWal)) {
     const std::string path = std::string(kWal) + "/" + name;
-    const std::size_t at = fs_->image(path).find(body);
+    const std::size_t at = files_.disk.image(path).find(body);
     if (at == std::string::npos) continue;
-    fs_->flip(path, at + offset, mask);
+    files_.disk.flip(path, at + offset, mask);
     flipped = true;
   }
   if (flipped) damage_.expect_impaired();
@@ -469,7 +491,8 @@ bool SimNode::rot() {
 
 bool SimNode::damage_base(double lost) {
   CAPSTAN_ASSERT(!running());
-  if (base_->bytes_used() == 0) return false;
+  const auto* backend = files_.backend_at(std::string(kRoot) + "/" + node::kBackendFile);
+  if (backend == nullptr || backend->base->bytes_used() == 0) return false;
   damage_.corrupt_backend(lost);
   return true;
 }
@@ -483,9 +506,9 @@ bool SimNode::refills() const {
 void SimNode::lose_file() {
   CAPSTAN_ASSERT(!running());
   if (world_.rng.faults.chance(0.6) && stores_.lose_file()) return;
-  const Result<Identity> identity = load_identity(*fs_->directory(kRoot));
+  const Result<Identity> identity = load_identity(*files_.disk.directory(kRoot));
   if (!identity) return;
-  const char* fault = damage_.strike(*fs_, wal_options(*identity), world_.rng.faults);
+  const char* fault = damage_.strike(files_.disk, kWal, wal_options(*identity), world_.rng.faults);
   counters_.add(fault);
   world_.note(Kind::kFault, static_cast<std::uint64_t>(number()), 0, 0, fault);
 }
@@ -526,6 +549,7 @@ void SimNode::turn() {
   take_tick();
   machine()->end_turn();
   store_version();
+  store_bootstrap();
   in_turn_ = false;
   check_enforced_rules();
   observer_.turned(number());
@@ -597,7 +621,23 @@ PeerGreeting SimNode::greeting() const {
           machine()->greeting()};
 }
 
+net::Hello SimNode::hello() const {
+  net::Hello hello;
+  hello.cluster = identity_.cluster;
+  hello.name = name();
+  for (const node::ConfiguredMember& member : plan_.config.members) {
+    hello.members.push_back({member.name, capstan::to_text(member.peer)});
+  }
+  return hello;
+}
+
 PeerVerdict SimNode::verdict_on(const SimNode& other) const {
+  if (identity_.cluster != other.identity_.cluster) {
+    PeerGreeting stranger = other.greeting();
+    stranger.other_cluster = true;
+    if (!other.lists_only_itself) machine()->admit(stranger, nullptr, clock(self().wall_offset));
+    return {PeerVerdict::Kind::kRefuse, *net::mismatch(hello(), other.hello())};
+  }
   std::optional<LiveLink> existing;
   const Now now = clock(self().wall_offset);
   for (const auto& [peer, its] : links_) {

@@ -18,7 +18,9 @@
 
 #include "core/storage/identity.h"
 #include "core/storage/memory_base.h"
+#include "net/peer/peer_hello.h"
 #include "node/machine/version_recorder.h"
+#include "node/startup/start.h"
 #include "sim/fake_disk.h"
 #include "sim/node.h"
 #include "tests/sim/counters.h"
@@ -113,7 +115,9 @@ class SimNode final : public Node {
   bool damage_base(double lost);
   // Damages a file of the default store or of a keyspace store.
   void lose_file();
-  void damage_lifecycle_record() { saved_lifecycle_.emplace(); }
+  void damage_lifecycle_record() {
+    files_.disk.set_image(std::string(kRoot) + "/" + node::kLifecycleFile, "");
+  }
 
   // The process must end at that call, and must not believe its cache when it starts again.
   void fail_next_sync();
@@ -141,6 +145,8 @@ class SimNode final : public Node {
   // Of this life: what the log gave back.
   bool impaired_at_start() const { return impaired_at_start_; }
 
+  node::ServeConfig flags() const;
+  bool lists_only_itself = false;  // from the next start on; this gives another cluster ID
   std::string new_address;  // announced at every start; empty: the node has not moved
 
   // Port
@@ -163,12 +169,17 @@ class SimNode final : public Node {
   void set_up_versions(node::MachineConfig& config, const Identity& identity);
   void store_version();
   WalOptions wal_options(const Identity& identity);
-  EngineConfig engine_config(const Identity& identity) const;
+  void tune_engine(EngineConfig& config) const;
+  node::StartAnswer ask_cluster(const node::StartQuestion& question,
+                                const node::ServeConfig& given) const;
+  Result<StoreDamage::Opened> open_store();
+  void store_bootstrap();
   FakeDisk::Host disk_host();
   int index_of(MemberId id) const;
   // The transport's handshake: both lifecycles must accept the other node.
   void shake_hands(SimNode& other);
   PeerGreeting greeting() const;
+  net::Hello hello() const;
   PeerVerdict verdict_on(const SimNode& other) const;
   void open_link(const SimNode& other);
 
@@ -181,9 +192,8 @@ class SimNode final : public Node {
   const SimNode* original_ = nullptr;  // of a duplicate
 
   // Survives crashes.
-  std::unique_ptr<test::FaultFs> fs_ = std::make_unique<test::FaultFs>();
-  std::unique_ptr<MemoryBase> base_ = std::make_unique<MemoryBase>();
-  std::optional<std::string> saved_access_, saved_lifecycle_;
+  test::FaultFileSystem files_;
+  std::vector<Change> first_rows_;  // for the next start on an empty disk
   std::uint64_t enforced_revision_ = 0;
   StoreDamage damage_;
   Volume volume_;
@@ -194,7 +204,9 @@ class SimNode final : public Node {
   // One life.
   Identity identity_;
   node::VersionRecorder version_recorder_;
-  std::unique_ptr<Directory> wal_directory_;
+  node::StartPlan plan_;
+  bool has_bootstrap_ = false;
+  node::DataDir data_;
   std::unique_ptr<FakeDisk> disk_;
   std::map<int, Micros> clock_measured_at_;  // of the connected peers
   std::set<int> dialled_;                    // the peers with a connection
@@ -217,9 +229,7 @@ struct Nodes : std::vector<std::unique_ptr<SimNode>> {
 };
 
 struct Backup {
-  test::FaultFs fs;
-  MemoryBase::Contents base;
-  std::optional<std::string> access = {}, lifecycle = {};
+  test::FaultFileSystem files;
   SimStores::Copy stores = {};
 };
 

@@ -3,23 +3,19 @@
 #include <algorithm>
 #include <utility>
 
-#include "core/storage/data_dir.h"
-#include "core/storage/incarnation.h"
+#include "node/startup/start.h"
 
 namespace capstan::sim {
 namespace {
 
 struct OpenStore final : node::Store {
-  OpenStore(Base& base, const FakeDisk::Host& host, std::unique_ptr<Directory> wal_directory,
-            std::unique_ptr<Wal> wal)
-      : backend(base),
-        directory(std::move(wal_directory)),
-        fake(base, host, *directory, std::move(wal)) {}
-  Base& base() override { return backend; }
+  OpenStore(node::DataDir opened, const FakeDisk::Host& host)
+      : data(std::move(opened)),
+        fake(*data.base, host, *data.wal_directory, std::move(data.log.wal)) {}
+  Base& base() override { return *data.base; }
   Disk& disk() override { return fake; }
 
-  Base& backend;
-  std::unique_ptr<Directory> directory;  // outlives the disk
+  node::DataDir data;  // outlives the disk
   FakeDisk fake;
 };
 
@@ -27,26 +23,20 @@ struct OpenStore final : node::Store {
 
 void SimStores::open(GroupId id, std::optional<Durability> /*durability*/, Opened opened) {
   Ground& ground = grounds_[id];
+  const bool is_ap = group_mode(id) == Mode::kAp;
+  if (is_ap && ground.node) ground.copy.emplace(ground);
   if (!ground.node) ground.node = {world_.rng.nodes.next()};
-  const Mode mode = group_mode(id);
-  if (mode == Mode::kAp && ground.starts > 0) {
-    ground.copy = std::make_unique<Ground>(
-        Ground{ground.fs, std::make_unique<MemoryBase>(ground.base->contents()), ground.node,
-               ground.starts, ground.damage, nullptr});
-  }
-  std::unique_ptr<Directory> directory = ground.fs.directory(kWal);
-  WalOptions options = wal_options(ground);
-  options.must_exist = has_lost_wal(mode, deleted_.erase(id) > 0);
+  node::DataDirOptions options = node::keyspace_store_options(*config_, *identity_, id);
+  options.draws = {ground.node, world_.rng.nodes.next(), is_ap ? world_.rng.nodes.next() : 0};
+  options.past_segments = kWalPastSegments;
+  if (deleted_.erase(id) > 0) ground.files.disk.set_image(options.receipt, "");
   Result<StoreDamage::Opened> log =
-      ground.damage.open(world_, counters_, mode, *directory, options, ground.base);
+      ground.damage.open(world_, counters_, options_, ground.files, std::move(options));
   if (!log) return world_.fail("opens a keyspace", log.error().context);
   const FakeDisk::Host host = host_();
-  auto store =
-      std::make_unique<OpenStore>(*ground.base, host, std::move(directory), std::move(log->wal));
-  store->node = ground.node;
-  ground.starts = mode == Mode::kAp ? next_ap_incarnation(ground.starts, world_.rng.nodes.next())
-                                    : ground.starts + 1;
-  store->incarnation = ground.starts;
+  auto store = std::make_unique<OpenStore>(std::move(log->data), host);
+  store->node = store->data.identity.node;
+  store->incarnation = store->data.identity.incarnation;
   store->recovered = std::move(log->recovered);
   counters_.add("keyspaces opened");
   world_.after(
@@ -54,14 +44,6 @@ void SimStores::open(GroupId id, std::optional<Durability> /*durability*/, Opene
       [host, store = std::move(store), opened = std::move(opened)]() mutable {
         host.post([s = std::move(store), o = std::move(opened)]() mutable { o(std::move(s)); });
       });
-}
-
-WalOptions SimStores::wal_options(const Ground& ground) {
-  return {.cluster = kCluster,
-          .node = ground.node,
-          .segment_bytes = options_.segment_bytes,
-          .salt_seed = world_.rng.nodes.next(),
-          .sector_bytes = options_.sector_bytes};
 }
 
 void SimStores::delete_store(GroupId id) {
@@ -85,10 +67,16 @@ bool SimStores::lose_file() {
   } else if (victim->second.copy && rng.chance(0.3)) {
     fault = "old copy restored";
     rolled_back_[id] = world_.now();
-    victim->second = std::move(*std::exchange(victim->second.copy, nullptr));
+    victim->second = {*std::exchange(victim->second.copy, std::nullopt)};
   } else {
     Ground& ground = victim->second;
-    fault = ground.damage.strike(ground.fs, wal_options(ground), rng);
+    const WalOptions wal{.cluster = kCluster,
+                         .node = ground.node,
+                         .segment_bytes = options_.segment_bytes,
+                         .salt_seed = world_.rng.nodes.next(),
+                         .sector_bytes = options_.sector_bytes};
+    fault = ground.damage.strike(ground.files.disk, node::keyspace_store_path(kRoot, id) + "/wal",
+                                 wal, rng);
   }
   counters_.add("keyspace store damaged");
   world_.note(Kind::kFault, static_cast<std::uint64_t>(node_), id.value, 1, fault);
@@ -97,10 +85,7 @@ bool SimStores::lose_file() {
 
 SimStores::Copy SimStores::copy() const {
   Copy all;
-  for (const auto& [id, ground] : grounds_) {
-    all.emplace(
-        id, Files{ground.fs, ground.base->contents(), ground.node, ground.starts, ground.damage});
-  }
+  for (const auto& [id, ground] : grounds_) all.emplace(id, ground);
   return all;
 }
 
@@ -108,10 +93,8 @@ void SimStores::restore(const Copy& copy) {
   wipe();
   for (const auto& [id, files] : copy) {
     Ground& ground = grounds_[id];
-    ground = {files.fs,     std::make_unique<MemoryBase>(files.base),
-              files.node,   files.starts,
-              files.damage, nullptr};
-    ground.fs.crash(world_.rng.disk);
+    ground = {files};
+    ground.files.disk.crash(world_.rng.disk);
   }
 }
 
@@ -136,11 +119,10 @@ void SimStores::set_aside(GroupId id) {
 void SimStores::crash(bool abruptly) {
   for (auto& [id, ground] : grounds_) {
     if (abruptly) {
-      ground.fs.crash(world_.rng.disk);
+      ground.files.disk.crash(world_.rng.disk);
     } else {
-      ground.fs.kill();
+      ground.files.disk.kill();
     }
-    ground.base = std::make_unique<MemoryBase>(ground.base->contents());
   }
 }
 

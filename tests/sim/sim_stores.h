@@ -10,6 +10,7 @@
 #include <vector>
 
 #include "core/storage/memory_base.h"
+#include "node/config/serve_config.h"
 #include "node/machine/stores.h"
 #include "sim/fake_disk.h"
 #include "tests/sim/counters.h"
@@ -31,6 +32,11 @@ class SimStores final : public node::Stores {
         node_(node),
         host_(std::move(host)) {}
 
+  // Call this at each start. Both arguments outlive the process.
+  void begin(const node::ServeConfig& config, const Identity& identity) {
+    config_ = &config;
+    identity_ = &identity;
+  }
   void open(GroupId id, std::optional<Durability> durability, Opened opened) override;
   void keep_only(const std::vector<GroupId>& ids, GroupId last) override;
   std::vector<GroupId> existing() const override;
@@ -46,10 +52,8 @@ class SimStores final : public node::Stores {
   }
   // The files of all stores, as in a copy of the data directory.
   struct Files {
-    test::FaultFs fs;
-    MemoryBase::Contents base;
+    test::FaultFileSystem files;
     NodeId node;
-    Incarnation starts;
     StoreDamage damage;
   };
   using Copy = std::map<GroupId, Files>;
@@ -64,22 +68,17 @@ class SimStores final : public node::Stores {
 
  private:
   // What lasts.
-  struct Ground {
-    test::FaultFs fs;
-    std::unique_ptr<MemoryBase> base = std::make_unique<MemoryBase>();
-    NodeId node;
-    Incarnation starts = 0;
-    StoreDamage damage;
-    std::unique_ptr<Ground> copy;  // taken before the last start
+  struct Ground : Files {
+    std::optional<Files> copy = {};  // taken before the last start
   };
-
-  WalOptions wal_options(const Ground& ground);
 
   World& world_;
   const Options& options_;
   Counters& counters_;
   const int node_;
   std::function<FakeDisk::Host()> host_;
+  const node::ServeConfig* config_ = nullptr;
+  const Identity* identity_ = nullptr;
   std::map<GroupId, Ground> grounds_;
   std::set<GroupId> set_aside_;  // on any disk of this node
   std::set<GroupId> deleted_;    // only their receipts remain

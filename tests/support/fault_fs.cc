@@ -74,6 +74,12 @@ class FaultDirectory final : public Directory {
   Result<std::vector<std::string>> list() override {
     std::vector<std::string> names;
     for (const auto& [name, inode] : dir().names) names.push_back(name);
+    for (const auto& [other, entries] : fs_.directories_) {
+      if (other.starts_with(path_) && other.rfind('/') == path_.size()) {
+        names.push_back(other.substr(path_.size() + 1));
+      }
+    }
+    std::ranges::sort(names);
     return names;
   }
   Status rename(const std::string& from, const std::string& to) override {

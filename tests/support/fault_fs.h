@@ -77,6 +77,7 @@ class FaultFs {
  private:
   friend class FaultFile;
   friend class FaultDirectory;
+  friend class FaultFileSystem;
   using InodeId = std::uint64_t;
   struct Write {
     std::uint64_t offset;

@@ -32,7 +32,7 @@ struct Components {
     config.self = {1};
     config.data_dir = directory / "unused";
     config.members = {{config.self, config.name, {}, {}}};
-    members.emplace(config);
+    members.emplace(plan);
     REQUIRE(peers.open(members->peer_options({}, node.machine()), node.machine(), nullptr));
     faults.emplace(loop, config, node.machine(), peers.transport()->faults(), stores);
     monitor.emplace(
@@ -60,7 +60,8 @@ struct Components {
 
   capstan::test::TempDir directory;
   net::Loop loop;
-  ServeConfig config;
+  StartPlan plan;
+  ServeConfig& config = plan.config;
   capstan::test::MemoryNode node{Mode::kCp};
   StoreManager stores{loop, config, nullptr};
   PeerBridge peers{loop};

@@ -1,27 +1,25 @@
 // The data directory on a real file system.
-#include "core/storage/data_dir.h"
+#include "node/startup/data_dir.h"
 
 #include <doctest/doctest.h>
-#include <fcntl.h>
-#include <unistd.h>
 
 #include <filesystem>
 #include <fstream>
 #include <set>
 #include <string>
 
+#include "ap/replica/log_record.h"
 #include "core/storage/damaged_base.h"
 #include "tests/support/temp_dir.h"
 
-namespace capstan {
+namespace capstan::node::data_dir_test {
 namespace {
 
-DataDirOptions options(const std::string& path, std::uint64_t entropy = 1) {
+DataDirOptions options(const std::string& path) {
   return {.path = path,
           .want = {.mode = Mode::kCp, .cluster = {4}, .name = "n1", .cluster_text = ""},
           .segment_bytes = 64 * 1024,
-          .map_bytes = 1 << 26,
-          .entropy = entropy};
+          .map_bytes = 1 << 26};
 }
 
 ErrorCode refusal(const DataDirOptions& wanted) {
@@ -40,11 +38,11 @@ std::set<std::string> everything_in(const std::string& path) {
 
 TEST_CASE(
     "data directory: made once, then found again with its log, node id and a new incarnation") {
-  const test::TempDir temp;
+  const capstan::test::TempDir temp;
   const std::string path = temp / "a/b/data";
   NodeId node;
   {
-    Result<DataDir> first = open_data_dir(options(path, 1));
+    Result<DataDir> first = open_data_dir(options(path));
     REQUIRE_MESSAGE(first.has_value(), (first ? "" : first.error().context));
     CHECK(first->fresh);
     CHECK(first->identity.incarnation == 1);
@@ -55,7 +53,7 @@ TEST_CASE(
     REQUIRE(first->log.wal->sync().has_value());
     REQUIRE(first->base->commit({{Space::kMeta, "k", "v"}}).has_value());
   }
-  const Result<DataDir> second = open_data_dir(options(path, 2));
+  const Result<DataDir> second = open_data_dir(options(path));
   REQUIRE_MESSAGE(second.has_value(), (second ? "" : second.error().context));
   CHECK(!second->fresh);
   CHECK(second->identity.node == node);
@@ -66,14 +64,14 @@ TEST_CASE(
 }
 
 TEST_CASE("data directory: a second process is told that it is in use") {
-  const test::TempDir temp;
+  const capstan::test::TempDir temp;
   const Result<DataDir> first = open_data_dir(options(temp.path()));
   REQUIRE(first.has_value());
   CHECK(refusal(options(temp.path())) == ErrorCode::kBusy);
 }
 
 TEST_CASE("data directory: of another mode, name or cluster is refused and left as it was") {
-  const test::TempDir temp;
+  const capstan::test::TempDir temp;
   REQUIRE(open_data_dir(options(temp.path())).has_value());
   const std::set<std::string> before = everything_in(temp.path());
   DataDirOptions wanted = options(temp.path());
@@ -92,7 +90,7 @@ TEST_CASE("data directory: of another mode, name or cluster is refused and left 
 TEST_CASE(
     "data directory: an identity without its log, or a log without its identity, is refused") {
   for (const char* lost : {"wal", "identity"}) {
-    const test::TempDir temp;
+    const capstan::test::TempDir temp;
     REQUIRE(open_data_dir(options(temp.path())).has_value());
     std::filesystem::remove_all(temp / lost);
     const Result<DataDir> opened = open_data_dir(options(temp.path()));
@@ -104,11 +102,11 @@ TEST_CASE(
 
 TEST_CASE(
     "data directory: a first start that was cut short does not stand in the way of the next") {
-  const test::TempDir temp;
-  REQUIRE(open_data_dir(options(temp.path(), 1)).has_value());
+  const capstan::test::TempDir temp;
+  REQUIRE(open_data_dir(options(temp.path())).has_value());
   std::filesystem::remove(temp / "identity");  // as if killed just before it was written
   std::ofstream(temp / "creating").put('x');
-  const Result<DataDir> opened = open_data_dir(options(temp.path(), 2));
+  const Result<DataDir> opened = open_data_dir(options(temp.path()));
   REQUIRE_MESSAGE(opened.has_value(), (opened ? "" : opened.error().context));
   CHECK(opened->fresh);
   CHECK(opened->log.records.empty());
@@ -117,7 +115,7 @@ TEST_CASE(
 
 TEST_CASE("data directory: a first start refuses other data and accepts unrelated files") {
   const auto accepts = [](const char* name) {
-    const test::TempDir temp;
+    const capstan::test::TempDir temp;
     std::filesystem::create_directories(std::filesystem::path(temp / name).parent_path());
     std::ofstream(temp / name).put('x');
     const std::set<std::string> before = everything_in(temp.path());
@@ -137,7 +135,7 @@ TEST_CASE("data directory: a first start refuses other data and accepts unrelate
 
 TEST_CASE("data directory: a lost file is refused without peers and impairs a Raft member") {
   for (const char* lost : {"base.lmdb", "wal", "wal/0000000000000001.wal"}) {
-    const test::TempDir temp;
+    const capstan::test::TempDir temp;
     DataDirOptions with = options(temp.path());
     REQUIRE(open_data_dir(with));
     std::filesystem::remove_all(temp / lost);
@@ -147,13 +145,12 @@ TEST_CASE("data directory: a lost file is refused without peers and impairs a Ra
       Result<DataDir> data = open_data_dir(with);
       REQUIRE(data);
       CHECK(data->log.impaired);
-      if (!data->damaged.empty()) REQUIRE(end_refill(*data));
     }
   }
 }
 
 TEST_CASE("data directory: a deleted AP store reopens with an impaired WAL") {
-  const test::TempDir temp;
+  const capstan::test::TempDir temp;
   DataDirOptions with = options(temp / "store");
   with.want.mode = Mode::kAp;
   with.receipt = temp / "receipt";
@@ -171,7 +168,7 @@ TEST_CASE("data directory: a deleted AP store reopens with an impaired WAL") {
 }
 
 TEST_CASE("data directory: a receipt reveals the loss of a whole store") {
-  const test::TempDir temp;
+  const capstan::test::TempDir temp;
   DataDirOptions with = options(temp / "store");
   with.receipt = temp / "receipt";
   REQUIRE(open_data_dir(with));
@@ -182,7 +179,7 @@ TEST_CASE("data directory: a receipt reveals the loss of a whole store") {
 }
 
 TEST_CASE("posix file: uncached reads give what was written, at any offset and up to the end") {
-  const test::TempDir temp;
+  const capstan::test::TempDir temp;
   const auto directory = *open_directory(temp.path(), false);
   const auto file = *directory->create("f");
   std::string bytes;
@@ -205,7 +202,7 @@ TEST_CASE("posix file: uncached reads give what was written, at any offset and u
 }
 
 TEST_CASE("data directory: a damaged base is set aside until what it still holds is safe") {
-  const test::TempDir temp;
+  const capstan::test::TempDir temp;
   DataDirOptions with = options(temp / "data");
   const auto in_base = [](const DataDir& data) {
     const auto found = data.base->get(Space::kMeta, "k");
@@ -216,44 +213,36 @@ TEST_CASE("data directory: a damaged base is set aside until what it still holds
     Result<DataDir> first = open_data_dir(with);
     REQUIRE(first);
     REQUIRE(first->base->commit({{Space::kMeta, "k", "old"}}));
-    const int root = ::open((temp / "data").c_str(), O_RDONLY | O_DIRECTORY);
-    mark_damaged(root, "a test says so");
-    ::close(root);
+    std::ofstream(temp / "data/damaged") << "a test says so";
   }
   {
     const Result<DataDir> alone = open_data_dir(with);  // nobody else has the data
     REQUIRE(alone);
-    CHECK(alone->damaged.empty());
+    CHECK(!std::filesystem::exists(temp / "data/base.quarantined"));
     CHECK(in_base(*alone) == "old");
   }
   with.refills = true;
-  for (int crashed = 0; crashed < 2; ++crashed) {
+  {
     const Result<DataDir> refilled = open_data_dir(with);
     REQUIRE(refilled);
-    CHECK(refilled->damaged == temp / "data/base.damaged");
     CHECK(in_base(*refilled).empty());
-    const Status kept = read_damaged_base(refilled->damaged, Space::kMeta, [](ByteView, ByteView v) {
-      CHECK(v == "old");
-      return true;
-    });
-    CHECK(kept);
-    REQUIRE(refilled->base->commit({{Space::kMeta, "k", "half made"}}));
-  }
-  {
-    Result<DataDir> done = open_data_dir(with);
-    REQUIRE(done);
-    REQUIRE(done->base->commit({{Space::kMeta, "k", "new"}}));
-    REQUIRE(end_refill(*done));
+    std::string kept;
+    CHECK(read_damaged_base(temp / "data/base.quarantined", Space::kMeta,
+                            [&](ByteView, ByteView value) {
+                              kept += value;
+                              return true;
+                            }));
+    CHECK(kept == "old");
+    REQUIRE(refilled->base->commit({{Space::kMeta, "k", "new"}}));
   }
   const Result<DataDir> after = open_data_dir(with);
   REQUIRE(after);
-  CHECK(after->damaged.empty());
   CHECK(in_base(*after) == "new");
   CHECK(!std::filesystem::exists(temp / "data/base.damaged"));
 }
 
 TEST_CASE("data directory: a base that does not open is set aside where others have the data") {
-  const test::TempDir temp;
+  const capstan::test::TempDir temp;
   DataDirOptions with = options(temp / "data");
   REQUIRE(open_data_dir(with));
   std::ofstream(temp / "data/base.lmdb", std::ios::binary) << std::string(64 * 1024, 'x');
@@ -261,11 +250,11 @@ TEST_CASE("data directory: a base that does not open is set aside where others h
   with.refills = true;
   const Result<DataDir> refilled = open_data_dir(with);
   REQUIRE(refilled);
-  CHECK(!refilled->damaged.empty());
+  CHECK(std::filesystem::exists(temp / "data/base.quarantined"));
 }
 
 TEST_CASE("data directory: an old backend beside a current WAL is detected") {
-  const test::TempDir temp;
+  const capstan::test::TempDir temp;
   DataDirOptions wanted = options(temp / "data");
   wanted.want.mode = Mode::kAp;
   const std::string backend = temp / "data/base.lmdb", copy = temp / "copy";
@@ -273,8 +262,9 @@ TEST_CASE("data directory: an old backend beside a current WAL is detected") {
     Result<DataDir> data = open_data_dir(wanted);
     REQUIRE(data.has_value());
     Wal& log = *data->log.wal;
-    const Record record{RecordType::kDelta, "", shared_bytes(std::string(40'000, 'x'))};
-    for (int i = 0; i < 3; ++i) REQUIRE((log.append(std::span(&record, 1)) && log.sync()));
+    const Record record{RecordType::kMark, ap::mark_of_group({}), nullptr};
+    const std::vector records(40'000 / Wal::record_bytes(record), record);
+    for (int i = 0; i < 3; ++i) REQUIRE((log.append(records) && log.sync()));
     REQUIRE(data->base->commit({{Space::kMeta, "k", std::to_string(log.position())}}));
     if (releases) REQUIRE(log.release(log.position(), data->base->last_commit()));
   };
@@ -299,12 +289,11 @@ TEST_CASE("data directory: an old backend beside a current WAL is detected") {
     {
       Result<DataDir> data = open_data_dir(wanted);
       REQUIRE(data.has_value());
-      REQUIRE_FALSE(data->damaged.empty());
-      REQUIRE(end_refill(*data));
+      REQUIRE(std::filesystem::remove(temp / "data/base.quarantined"));
     }
     const Result<DataDir> again = open_data_dir(wanted);
     REQUIRE(again.has_value());
-    CHECK(again->damaged.empty());
+    CHECK(!std::filesystem::exists(temp / "data/base.quarantined"));
   }
   SUBCASE("the remainder can be recovered") {
     wanted.salvages = true;
@@ -317,4 +306,4 @@ TEST_CASE("data directory: an old backend beside a current WAL is detected") {
 }
 
 }  // namespace
-}  // namespace capstan
+}  // namespace capstan::node::data_dir_test

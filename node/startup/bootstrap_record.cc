@@ -1,4 +1,4 @@
-#include "node/server/bootstrap_record.h"
+#include "node/startup/bootstrap_record.h"
 
 #include <algorithm>
 

@@ -10,6 +10,7 @@
 
 #include "core/storage/file.h"
 #include "core/util/types.h"
+#include "node/startup/file_system.h"
 
 namespace capstan::node {
 
@@ -22,6 +23,7 @@ struct SavedBytes {
 // Reads the file now. A corrupted file, or one from another node's directory, is unreadable.
 SavedBytes open_state_file(const std::shared_ptr<Directory>& directory, const std::string& name,
                            NodeId node);
-SavedBytes open_state_file(const std::string& data_dir, const std::string& name, NodeId node);
+SavedBytes open_state_file(const std::string& data_dir, const std::string& name, NodeId node,
+                           FileSystem& files = posix_file_system());
 
 }  // namespace capstan::node

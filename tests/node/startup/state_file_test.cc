@@ -1,4 +1,4 @@
-#include "node/server/state_file.h"
+#include "node/startup/state_file.h"
 
 #include <doctest/doctest.h>
 

@@ -4,7 +4,7 @@
 //
 // The content of `switched` is empty. That of `access` is empty while a CP member that lost its
 // data has not confirmed its users and roles.
-#include "node/server/state_file.h"
+#include "node/startup/state_file.h"
 
 #include "core/util/coding.h"
 #include "core/util/hash.h"
@@ -58,8 +58,9 @@ SavedBytes open_state_file(const std::shared_ptr<Directory>& directory, const st
   return saved;
 }
 
-SavedBytes open_state_file(const std::string& data_dir, const std::string& name, NodeId node) {
-  Result<std::unique_ptr<Directory>> directory = open_directory(data_dir, false);
+SavedBytes open_state_file(const std::string& data_dir, const std::string& name, NodeId node,
+                           FileSystem& files) {
+  Result<std::unique_ptr<Directory>> directory = files.open(data_dir, false);
   if (directory) return open_state_file(*std::move(directory), name, node);
   return {
       .save = [error = directory.error()](ByteView) -> Status { return std::unexpected(error); }};

@@ -1,0 +1,58 @@
+// Nodes whose flags disagree. Each scenario returns a violation, or an empty string.
+#pragma once
+
+#include <string>
+
+#include "tests/sim/quiet_cluster.h"
+#include "tests/sim/restore_source.h"
+
+namespace capstan::sim {
+
+// n1 runs alone. The empty nodes n2 and n3 list all three.
+inline std::string empty_pair_meets_lone_member(bool both_reach_it) {
+  Counters counters;
+  Options options;
+  options.mode = Mode::kAp;
+  options.nodes = 3;
+  Cluster cluster(1, options, counters, {});
+  cluster.node(0).lists_only_itself = true;
+  cluster.node(0).start();
+  REQUIRE(cluster.within(5 * kSecond, [&] { return cluster.node(0).machine()->ready(); }));
+  if (!both_reach_it) {
+    cluster.net->block(0, 2);
+    cluster.net->block(2, 0);
+  }
+  cluster.node(1).start();
+  cluster.node(2).start();
+  const bool founds = cluster.within(5 * kSecond, [&] {
+    return cluster.node(1).machine()->lifecycle().record().founding ||
+           cluster.node(2).machine()->lifecycle().record().founding;
+  });
+  return founds ? "the empty nodes have founded a second cluster" : cluster.world.what();
+}
+
+// n1 founds a cluster of its own, and then meets the restored members that list it.
+inline std::string lone_founder_meets_restored_cluster(Mode mode) {
+  Counters counters;
+  Options options;
+  options.mode = mode;
+  options.nodes = 3;
+  Cluster cluster(1, options, counters, {});
+  cluster.node(0).lists_only_itself = true;
+  cluster.node(0).start();
+  REQUIRE(cluster.within(5 * kSecond, [&] { return cluster.node(0).machine()->ready(); }));
+  const RestoreSource source(options, cluster.nodes);
+  for (const int number : {1, 2}) {
+    source.restore(cluster.node(number), cluster.world.rng.backups);
+    cluster.node(number).start();
+  }
+  if (!cluster.within(10 * kSecond, [&] { return !cluster.node(0).running(); })) {
+    return "n1 keeps its own cluster";
+  }
+  const bool serves = cluster.within(10 * kSecond, [&] {
+    return cluster.node(1).running() && cluster.node(1).machine()->ready();
+  });
+  return serves ? "" : "the restored cluster does not serve";
+}
+
+}  // namespace capstan::sim
