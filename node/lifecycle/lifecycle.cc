@@ -509,8 +509,8 @@ std::optional<std::string> Lifecycle::refusal_of_cluster() const {
     if (record_.founding && !replaces) continue;
     return refusal.text + ". " + member.name + " belongs to a cluster that has data, so " +
            options_.name + " must not run a second one. To join that cluster, start " +
-           options_.name + " on a new data directory, with only the client address of " +
-           member.name + " in --join. To discard that cluster, start " + member.name +
+           options_.name + " on a new data directory with --join=" + member.name +
+           "=CLIENT_ADDRESS. To discard that cluster, start " + member.name +
            " on a new data directory";
   }
   return std::nullopt;

@@ -48,7 +48,7 @@ def empty_nodes_do_not_found_beside_a_recovered_member(cluster, mode, differs):
     for node in (n2, n3):
         assert_equal(lifecycle(node)["founding_id"], "")
         node.wipe()
-        node.flags, node.member_flags = [], [f"--join={n1.address}"]
+        node.flags, node.member_flags = [], [f"--join={n1}={n1.address}"]
     for node in cluster.nodes:
         cluster.start(node)
         assert_equal(node.redis("GET", "old"), "v")
@@ -98,7 +98,7 @@ def wiped_first_member_of_a_restored_cluster_stops(cluster, mode):
     assert_equal(n1.wait_exit(), 2)
     assert "runs a cluster of its own" in n1.log(since_start=True)
     n1.wipe()
-    n1.member_flags = [f"--join={others[0].address}"]
+    n1.member_flags = [f"--join={others[0]}={others[0].address}"]
     cluster.start()
     eventually_equal(lambda: n1.redis("GET", "old"), "v")
 

@@ -238,7 +238,10 @@ TEST_CASE("lifecycle formats: the greeting of release 0.3.0 is a prefix, and has
   greeting.presence = {Presence::Side::kMinority, 300};
   const std::string bytes = encode_lifecycle(greeting);
   CHECK(bytes == old_bytes + "\x01\xac\x02");
-  CHECK(decode_lifecycle_greeting(bytes + "later").value().presence.value().writes == 300);
+  CHECK(decode_lifecycle_greeting(bytes).value().presence.value().writes == 300);
+  greeting.awaited = {9};
+  CHECK(encode_lifecycle(greeting).starts_with(bytes));
+  CHECK(decode_lifecycle_greeting(encode_lifecycle(greeting) + "later").value().awaited.value == 9);
   CHECK(!decode_lifecycle_greeting(bytes.substr(0, bytes.size() - 1)));
 }
 
