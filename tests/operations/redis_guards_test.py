@@ -112,4 +112,13 @@ def the_conflict_tools_use_the_names_of_the_client(cluster):
     assert 300 < second.redis("TTL", "session") <= 500
 
 
+@node_case(on="ap")
+def text_of_an_error_does_not_abort_a_transaction(node):
+    for path in ("$..other", "$..AP mode"):
+        replies = node.pipeline([["MULTI"], ["JSON.SET", "doc", path, "1"], ["SET", "k", path],
+                                 ["EXEC"]], check=False)
+        assert path in str(replies[-1]), replies
+        assert_equal(node.redis("GET", "k"), path)
+
+
 main(jobs=2)
