@@ -24,9 +24,8 @@ Result<NodeFiles> read_node_files(FileSystem& files, const std::string& path) {
   found.has_switched =
       open_state_file(path, kSwitchedFile, identity->node, files).bytes.has_value();
   names = files.list(path + "/orphaned");
-  // A mode conversion moves the WAL first. It must not look like a store that has lost files.
-  if (!names && std::ranges::count(found.names, "wal") == 0) return std::unexpected(names.error());
-  if (names) found.orphaned = *std::move(names);
+  if (!names) return std::unexpected(names.error());  // it may record a mode conversion
+  found.orphaned = *std::move(names);
   return found;
 }
 

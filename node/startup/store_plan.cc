@@ -107,14 +107,17 @@ struct StoreSteps {
     add(kRemove, kBackendFile);
     add(kRemove, kBackendLockFile);
   }
-  void keep_backend() const {
-    if (found.has(kDamagedBackend)) add(kRemove, kDamagedBackend);
-    if (!plan.is_new) add(StoreStep::kCheckBackend);
+  // Without the marker, base.damaged is left over from a finished salvage.
+  bool is_set_aside() const { return found.has(kDamagedBackend) && found.has(kDamagedMarker); }
+  void remove_leftover() const {
+    if (!found.has(kDamagedBackend) || is_set_aside()) return;
+    add(kRemove, kDamagedBackend);
+    add(kSync);
   }
   // If one is set aside already, the present backend is an unfinished replacement.
   void set_backend_aside() const {
     add(kMark, kDamagedMarker);
-    if (found.has(kDamagedBackend)) {
+    if (is_set_aside()) {
       add(kRemove, kBackendFile);
     } else if (has_backend()) {
       add(kRename, kBackendFile, kDamagedBackend);
@@ -134,7 +137,7 @@ struct StoreSteps {
   }
   void quarantine_backend() const {
     if (options.want.mode == Mode::kAp) add(StoreStep::kSalvage);
-    if (!found.has(kQuarantinedBackend) && (has_backend() || found.has(kDamagedBackend))) {
+    if (!found.has(kQuarantinedBackend) && (has_backend() || is_set_aside())) {
       add(kLink, kDamagedBackend, kQuarantinedBackend, kAnyError);
     }
     for (const char* name : {kDamagedMarker, kDamagedBackend}) {
@@ -182,12 +185,15 @@ Result<StorePlan> plan_store(const StoreFiles& found, const DataDirOptions& opti
   const StoreSteps steps{plan, found, options};
   if (plan.is_new) steps.begin_creation();
   if (plan.replaces_backend) {
+    steps.remove_leftover();
     steps.set_backend_aside();
+    steps.open();
+    steps.quarantine_backend();
   } else {
-    steps.keep_backend();
+    if (!plan.is_new) steps.add(StoreStep::kCheckBackend);
+    steps.open();
+    steps.remove_leftover();
   }
-  steps.open();
-  if (plan.replaces_backend) steps.quarantine_backend();
   steps.leave_markers();
   return plan;
 }

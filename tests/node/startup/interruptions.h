@@ -13,11 +13,12 @@ namespace capstan::node {
 
 using capstan::test::FaultFileSystem;
 
-struct WithoutLog {
-  WithoutLog() {
-    set_trace_sink([](std::string_view) {});
+struct CapturedLog {
+  CapturedLog() {
+    set_trace_sink([this](std::string_view line) { log += line; });
   }
-  ~WithoutLog() { set_trace_sink(nullptr); }
+  ~CapturedLog() { set_trace_sink(nullptr); }
+  std::string log;
 };
 
 // Passes `check` each disk that `start` can leave behind. Before each operation and after the last

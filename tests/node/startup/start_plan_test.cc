@@ -132,7 +132,7 @@ Result<DataDir> start_converted(FaultFileSystem& files, Mode mode) {
   return adopted ? open_data_dir(options, files) : std::unexpected(adopted.error());
 }
 
-TEST_CASE_FIXTURE(WithoutLog, "start plan: an interrupted mode conversion keeps the AP writes") {
+TEST_CASE_FIXTURE(CapturedLog, "start plan: an interrupted mode conversion keeps the AP writes") {
   for (const Mode mode : {Mode::kCp, Mode::kAp}) {
     FaultFileSystem initial;
     const Result<DataDir> first = open_data_dir(store_options(flags_of("list", mode)), initial);

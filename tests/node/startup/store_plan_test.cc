@@ -87,7 +87,7 @@ struct Combination {
            !(has("wal") || has("base.lmdb") || has("base.damaged") || has("damaged"));
   }
 
-  void check_start(FaultFileSystem& files) const {
+  void check_start(FaultFileSystem& files, bool was_unreadable = false) const {
     const Result<DataDir> data = open_data_dir(options({9}), files);
     REQUIRE_MESSAGE(data.has_value(), (data ? "" : data.error().context));
     REQUIRE((files.exists("d/receipt") && !files.exists("d/s/creating") &&
@@ -111,14 +111,17 @@ struct Combination {
       REQUIRE(!row);
     } else {
       REQUIRE((row && ap::decode_refill(*row).filling));
-      if (has(original().substr(4))) REQUIRE(ap::decode_refill(*row).number == 42);
+      if (!has(original().substr(4))) return;
+      // An unreadable backend must not prevent the rebuild. It is reported and kept.
+      REQUIRE((was_unreadable ? files.exists("d/s/base.quarantined")
+                              : ap::decode_refill(*row).number == 42));
     }
   }
 
   unsigned bits;
 };
 
-TEST_CASE_FIXTURE(WithoutLog,
+TEST_CASE_FIXTURE(CapturedLog,
                   "store plan: each combination of files opens whole or stays unchanged") {
   for (Combination store{0}; store.bits < 1U << kFacts.size(); ++store.bits) {
     INFO(store.text());
@@ -136,7 +139,7 @@ TEST_CASE_FIXTURE(WithoutLog,
   }
 }
 
-TEST_CASE_FIXTURE(WithoutLog, "store plan: the next start completes each interrupted plan") {
+TEST_CASE_FIXTURE(CapturedLog, "store plan: the next start completes each interrupted plan") {
   std::set<std::string> plans;
   std::size_t starts = 0;
   for (Combination store{0}; store.bits < 1U << kFacts.size(); ++store.bits) {
@@ -155,14 +158,14 @@ TEST_CASE_FIXTURE(WithoutLog, "store plan: the next start completes each interru
     if (!plans.insert(calls).second || plans.size() * 37 % 100 >= capstan::test::share_of(100U))
       continue;
     each_interruption(store.disk(), start, [&](FaultFileSystem& files) {
-      store.check_start(files);
+      store.check_start(files, std::exchange(log, "").contains("base_lost  injected"));
       ++starts;
     });
   }
   MESSAGE(plans.size(), " plans, ", starts, " interruptions");
 }
 
-TEST_CASE_FIXTURE(WithoutLog, "store plan: no node starts on a part of a restore") {
+TEST_CASE_FIXTURE(CapturedLog, "store plan: no node starts on a part of a restore") {
   DataDirOptions options = Combination{0}.options();
   options.receipt.clear();
   const auto restore = [options](FaultFileSystem& files) mutable {
