@@ -508,10 +508,10 @@ std::optional<std::string> Lifecycle::refusal_of_cluster() const {
                           refusal.cause == PeerRefusal::Cause::kMemberList;
     if (record_.founding && !replaces) continue;
     return refusal.text + ". " + member.name + " belongs to a cluster that has data, so " +
-           options_.name + " must not run a second one. To join that cluster, start " +
-           options_.name + " on a new data directory with --join=" + member.name +
-           "=CLIENT_ADDRESS. To discard that cluster, start " + member.name +
-           " on a new data directory";
+           options_.name +
+           " must not run a second one. To discard that cluster, empty the data directory of " +
+           member.name + ". To join it, start " + options_.name +
+           " on a new data directory with --join=" + member.name + "=CLIENT_ADDRESS";
   }
   return std::nullopt;
 }
