@@ -194,7 +194,10 @@ void Engine::State::receive(MemberId from, Message&& message) {
   const Term term = message.term;
   const Overloaded handlers{
       [&](Forward& forward) { inbox.on_forward(from, term, std::move(forward)); },
-      [&](ForwardRefused& refused) { proposals.on_forward_refused(refused); },
+      [&](ForwardRefused& refused) {
+        stalls.on_own_write_applied();  // a refusal also shows that writes reach the leader
+        proposals.on_forward_refused(refused);
+      },
       [&](ReadRequest& request) { reads.on_request(from, term, request); },
       [&](ReadReply& reply) { reads.on_reply(reply); },
       [&](SnapshotChunk& chunk) {

@@ -283,6 +283,7 @@ void Engine::State::answer_write(Applied&& applied, Index index) {
 void Engine::State::answer_member_change(const Config& applied) {
   std::optional<Proposals::Write> write = proposals.take_applied(applied);
   if (!write) return;
+  stalls.on_own_write_applied();
   Reply out = ctx.reply();
   out.write_id = applied.asked;
   out.replicas_all = static_cast<int>(applied.voters.size());
