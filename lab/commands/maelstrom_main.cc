@@ -314,7 +314,7 @@ extern const node::Subcommand kMaelstromCommand = {.name = "maelstrom",
 Runs one node under Maelstrom, Jepsen's test harness for distributed systems.
 
   maelstrom test -w lin-kv --bin "$(command -v capstan)" --node-count 5 \
-    --nemesis partition -- maelstrom --workload=lin-kv
+    --concurrency 2n --nemesis partition -- maelstrom --workload=lin-kv
 
 lin-kv, txn-rw-register and txn-list-append run in CP mode; add --mode=ap to see
 consistency violations. g-set, broadcast, g-counter and pn-counter run in AP.
