@@ -88,8 +88,9 @@ void Link::start(HttpCall call, HttpCallback done) {
   });
   if (call_.timeout > 0) {
     timer_.start(call_.timeout, [this] {
-      fail_call(ErrorCode::kBusy,
-                connected_ ? "timed out waiting for a response" : "connection timed out");
+      if (connected_) return fail_call(ErrorCode::kBusy, "timed out waiting for a response");
+      const bool resolving = stream_->dial_stage() == DialStage::kLookup;
+      fail_call(ErrorCode::kNotFound, resolving ? "name lookup timed out" : "connection timed out");
     });
   }
   reused_ = stream_ != nullptr;

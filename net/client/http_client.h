@@ -39,7 +39,7 @@ struct HttpResponse {
   // Empty when absent. `name` in lower case.
   std::string_view header(std::string_view name) const;
 };
-// Errors: kNotFound   nobody listens at the address: nothing was sent
+// Errors: kNotFound   no connection was made, or not in time: nothing was sent
 //         kMismatch   no TLS with who listens there: nothing was looked at
 //         kIo         the connection ended before the reply was whole; a write may have been
 //                     applied

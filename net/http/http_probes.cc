@@ -29,6 +29,7 @@ constexpr KnownCheck kKnownChecks[] = {
     {"quorum", "linearizable_read", "", false},
     {"open", "linearizable_read", "", false},
     {"keyspaces", "linearizable_read", "", false},
+    {"reachable", "", "", false},
     {"space", "", "NOSPACE", false},
     {"sound", "data_corruption", "CORRUPT", false},
     {"non_learner", "", "", false},

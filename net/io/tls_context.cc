@@ -205,17 +205,46 @@ Result<SslContextPtr> make(const TlsOptions& options, const TlsFile& certificate
   return made;
 }
 
+Micros wall_time_of(const ASN1_TIME* time) {
+  std::tm broken{};
+  return ASN1_TIME_to_tm(time, &broken) == 1 ? timegm(&broken) * kSecond : 0;
+}
+
+std::vector<CertificateExpiry> expiries_of(const TlsOptions& options) {
+  std::vector<CertificateExpiry> all;
+  for (const TlsFile* file :
+       {&options.certificate, &options.client_certificate, &options.authority}) {
+    if (file->path.empty() || !file->text.empty()) continue;
+    const Result<std::vector<CertificatePtr>> list = certificates(*file);
+    if (!list) continue;  // it was replaced meanwhile, and will be read again
+    const auto first = std::ranges::min_element(*list, {}, [](const CertificatePtr& each) {
+      const ASN1_TIME* end = X509_get0_notAfter(each.get());
+      return std::pair(X509_cmp_current_time(end) < 0, wall_time_of(end));
+    });
+    const ASN1_TIME* end = X509_get0_notAfter(first->get());
+    all.push_back({file->flag, wall_time_of(end), text_of(end)});
+  }
+  return all;
+}
+
 Result<SslContexts> make_contexts(const TlsOptions& options) {
   Result<SslContextPtr> server = make(options, options.certificate, options.key);
   if (!server) return std::unexpected(server.error());
-  if (options.client_certificate.path.empty()) {
+  const bool same_pair = options.client_certificate.path.empty();
+  if (same_pair && options.server_authority.path.empty()) {
     SSL_CTX_up_ref(server->get());
     SslContextPtr same(server->get());
-    return SslContexts{*std::move(server), std::move(same)};
+    return SslContexts{*std::move(server), std::move(same), expiries_of(options)};
   }
-  Result<SslContextPtr> client = make(options, options.client_certificate, options.client_key);
+  Result<SslContextPtr> client =
+      same_pair ? make(options, options.certificate, options.key)
+                : make(options, options.client_certificate, options.client_key);
   if (!client) return std::unexpected(client.error());
-  return SslContexts{*std::move(server), *std::move(client)};
+  if (!options.server_authority.path.empty()) {
+    const Status trusted = use_authority(client->get(), options.server_authority);
+    if (!trusted) return std::unexpected(trusted.error());
+  }
+  return SslContexts{*std::move(server), *std::move(client), expiries_of(options)};
 }
 
 FileMark mark_of(const TlsFile& file) {
@@ -226,8 +255,9 @@ FileMark mark_of(const TlsFile& file) {
 }
 
 FileMarks marks_of(const TlsOptions& options) {
-  return {mark_of(options.certificate), mark_of(options.key), mark_of(options.authority),
-          mark_of(options.client_certificate), mark_of(options.client_key)};
+  return {mark_of(options.certificate), mark_of(options.key),
+          mark_of(options.authority),   mark_of(options.client_certificate),
+          mark_of(options.client_key),  mark_of(options.server_authority)};
 }
 
 Revocations read_revocations(const TlsFile& file) {
@@ -291,6 +321,8 @@ TlsContext::TlsContext(std::unique_ptr<State> state) : state_(std::move(state)) 
 TlsContext::~TlsContext() = default;
 
 const TlsOptions& TlsContext::options() const { return state_->options; }
+
+const std::vector<CertificateExpiry>& TlsContext::expiries() { return state_->fresh().expiries; }
 
 void TlsContext::follow(const TlsContext& other) {
   state_->options = other.options();

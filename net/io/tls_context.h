@@ -46,6 +46,15 @@ struct TlsOptions {
   TlsFile client_certificate = {}, client_key = {};  // replace the pair on outgoing connections
   TlsFile revocations = {};                          // a certificate revocation list (CRL)
   TlsPolicy policy = {};
+  TlsFile server_authority = {};  // trusted besides `authority`, only on outgoing connections
+};
+
+// When the first certificate of a file expires. A CA that had expired before its file was read
+// counts only if the file has no valid one.
+struct CertificateExpiry {
+  std::string flag;
+  Micros wall = 0;
+  std::string date;  // the same time as text
 };
 
 class TlsContext {
@@ -60,6 +69,8 @@ class TlsContext {
   const TlsOptions& options() const;
   // New connections use the files of `other`, and demand what it does.
   void follow(const TlsContext& other);
+  // Reads changed files, and describes those that new connections use. It omits generated ones.
+  const std::vector<CertificateExpiry>& expiries();
 
   // For net/tls_*.cc only.
   struct State;

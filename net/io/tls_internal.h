@@ -40,10 +40,11 @@ inline std::string_view bytes_in(const ASN1_STRING* text) {
 // What tells a file from the one that was read: device, inode, size, and the times of the last
 // modification and change in seconds and nanoseconds. Nullopt: there is no file.
 using FileMark = std::optional<std::tuple<dev_t, ino_t, off_t, time_t, long, time_t, long>>;
-using FileMarks = std::array<FileMark, 5>;
+using FileMarks = std::array<FileMark, 6>;
 
 struct SslContexts {
   SslContextPtr server, client;
+  std::vector<CertificateExpiry> expiries;
 };
 
 // The contents of TlsOptions::revocations.

@@ -229,7 +229,11 @@ std::string TlsSession::State::certificate_clause(long verdict) {
     case X509_V_ERR_UNABLE_TO_VERIFY_LEAF_SIGNATURE:
     case X509_V_ERR_DEPTH_ZERO_SELF_SIGNED_CERT:
     case X509_V_ERR_SELF_SIGNED_CERT_IN_CHAIN:
-      return "its certificate is not signed by " + authority;
+      if (options.server_authority.flag.empty() || !options.authority.path.empty()) {
+        return "its certificate is not signed by " + authority;
+      }
+      return "its certificate is not signed by " + authority + " or " +
+             options.server_authority.flag + "=FILE";
     default:
       return "its certificate failed verification: " + text;
   }

@@ -2,6 +2,7 @@
 
 #include <netdb.h>
 
+#include <algorithm>
 #include <array>
 #include <cstring>
 #include <mutex>
@@ -13,7 +14,7 @@ namespace capstan::net {
 namespace {
 
 constexpr Micros kSlowLookup = 100 * kMillisecond;
-constexpr Micros kSlowLookupLifetime = 30 * kSecond;
+constexpr std::size_t kResolvedNamesMax = 4096;
 
 }  // namespace
 
@@ -63,9 +64,12 @@ Resolver::~Resolver() {
 
 void Resolver::resolve(const std::string& host, std::weak_ptr<void> owner, Done done) {
   const Micros now = Loop::clock().monotonic;
-  std::erase_if(names_, [now](const auto& each) {
-    return !each.second.running && now - each.second.finished > kSlowLookupLifetime;
-  });
+  if (names_.size() >= kResolvedNamesMax && !names_.contains(host)) {
+    const auto oldest = std::ranges::min_element(names_, {}, [](const auto& each) {
+      return std::pair(each.second.running, each.second.started);
+    });
+    if (!oldest->second.running) names_.erase(oldest);
+  }
   Name& name = names_[host];
   if (!std::exchange(name.running, true)) {
     name.started = now;
@@ -73,10 +77,12 @@ void Resolver::resolve(const std::string& host, std::weak_ptr<void> owner, Done 
       start(host);
     } catch (const std::system_error& error) {
       name.running = false;
+      if (!name.last_good.empty()) return done(name.last_good);
       return done(std::unexpected("cannot start a name lookup: " + error.code().message()));
     }
   }
-  if (!name.cached.empty()) return done(name.cached);
+  const bool is_slow = name.was_slow || now - name.started >= kSlowLookup;
+  if (is_slow && !name.last_good.empty()) return done(name.last_good);
   std::erase_if(name.waiters, [](const Waiter& waiter) { return waiter.owner.expired(); });
   name.waiters.push_back({std::move(owner), std::move(done)});
 }
@@ -95,11 +101,11 @@ void Resolver::start(const std::string& host) {
 void Resolver::finish(const std::string& host, const Resolved& result) {
   Name& name = names_[host];
   name.running = false;
-  name.finished = Loop::clock().monotonic;
-  name.cached.clear();
-  if (result && name.finished - name.started >= kSlowLookup) name.cached = *result;
+  name.was_slow = Loop::clock().monotonic - name.started >= kSlowLookup;
+  if (result) name.last_good = *result;
+  const Resolved usable = name.last_good.empty() ? result : name.last_good;
   for (const Waiter& waiter : std::exchange(name.waiters, {})) {
-    if (const auto alive = waiter.owner.lock()) waiter.done(result);
+    if (const auto alive = waiter.owner.lock()) waiter.done(usable);
   }
 }
 

@@ -2,7 +2,9 @@
 //
 // getaddrinfo() cannot be cancelled, so each name gets a detached thread, and all callers that ask
 // for the name meanwhile share its result. A caller may give up before a slow name server answers.
-// The addresses of a slow lookup therefore stay usable while the next lookup runs.
+//
+// The last good addresses of a name do not expire. They are the result of a failed lookup, and a
+// caller gets them at once while lookups are slow. Each successful lookup replaces them.
 #pragma once
 
 #include <sys/socket.h>
@@ -45,9 +47,10 @@ class Resolver {
   };
   struct Name {
     bool running = false;
-    Micros started = 0, finished = 0;
+    bool was_slow = false;  // its last lookup
+    Micros started = 0;
     std::vector<Waiter> waiters;
-    std::vector<sockaddr_storage> cached;
+    std::vector<sockaddr_storage> last_good;
   };
 
   void start(const std::string& host);

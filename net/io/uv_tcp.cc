@@ -40,10 +40,23 @@ std::unique_ptr<TcpStream> TcpStream::connect(Loop& loop, const std::string& hos
   state->target = socket_path(host) ? host : to_text(HostPort{host, port});
   state->dialer = std::make_unique<Dialer>(loop.state());
   state->dialer->start(host, port, [&self = *state](const auto& result) {
+    if (self.next_address) self.next_address->cancel();
     if (result) return self.dialled(*result);
     self.fail_later(CloseReason::kCannotConnect, "connect " + self.target + ": " + result.error());
   });
+  if (state->dialer->may_have_more_addresses()) {
+    constexpr Micros kAttemptDelay = 250 * kMillisecond;  // RFC 8305, section 5
+    state->next_address = std::make_unique<Timer>(loop);
+    state->next_address->every(kAttemptDelay, [&dialer = *state->dialer] { dialer.add_attempt(); });
+  }
   return std::make_unique<TcpStream>(std::move(state));
+}
+
+DialStage TcpStream::dial_stage() const {
+  CAPSTAN_ASSERT(state_->dialer != nullptr);
+  const DialStage tcp = state_->dialer->stage();
+  const bool handshaking = tcp == DialStage::kConnected && state_->tls && state_->tls->handshaking;
+  return handshaking ? DialStage::kTlsHandshake : tcp;
 }
 
 void TcpStream::State::adopt(TcpHandle* connected) {
@@ -293,6 +306,7 @@ void TcpStream::State::close(bool abort) {
   phase = Phase::kClosed;
   reading = false;
   if (dialer) dialer->cancel(abort);
+  if (next_address) next_address->cancel();
   if (linger) linger->cancel();
   if (tls && tls->deadline) tls->deadline->cancel();
   if (handle != nullptr) close_handle(std::exchange(handle, nullptr), abort);

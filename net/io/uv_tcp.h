@@ -25,6 +25,7 @@
 
 #include "core/util/result.h"
 #include "core/util/types.h"
+#include "net/io/dial_stage.h"
 #include "net/io/tls_policy.h"
 #include "net/io/uv_loop.h"
 
@@ -128,6 +129,8 @@ class TcpStream {
 
   bool open() const;       // neither closed nor closing
   bool connected() const;  // open, and the connection stands
+  // Only for an outgoing stream. After a failure, it is the stage that failed.
+  DialStage dial_stage() const;
   // "10.0.0.2:51034"; empty before the connection stands.
   const std::string& remote() const;
   // The last common name in the certificate the other side showed; empty: it showed none.

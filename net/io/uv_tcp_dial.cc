@@ -4,6 +4,7 @@
 #include <netinet/tcp.h>
 #include <unistd.h>
 
+#include <algorithm>
 #include <array>
 #include <cerrno>
 #include <utility>
@@ -128,40 +129,56 @@ void Dialer::start(const std::string& host, std::uint16_t port, Done done) {
 
 void Dialer::cancel(bool abort) {
   lookup_.reset();
-  if (handle_ == nullptr) return;
-  handle_->connect_request.data = nullptr;  // libuv still calls back, with UV_ECANCELED
-  close_handle(std::exchange(handle_, nullptr), abort);
+  for (TcpHandle* handle : std::exchange(attempts_, {})) {
+    handle->connect_request.data = nullptr;  // libuv still calls back, with UV_ECANCELED
+    close_handle(handle, abort);
+  }
+}
+
+void Dialer::add_attempt() {
+  if (!attempts_.empty()) try_next();
 }
 
 void Dialer::try_next() {
-  CAPSTAN_ASSERT(handle_ == nullptr);
+  stage_ = DialStage::kConnect;
   while (next_ < addresses_.size()) {
     const auto* address = reinterpret_cast<const sockaddr*>(&addresses_[next_++]);
-    handle_ = open_handle(loop_);
-    handle_->connect_request.data = this;
-    last_error_ = uv_tcp_connect(&handle_->connect_request, &handle_->uv, address, on_connected);
-    if (last_error_ == 0) return;
-    close_handle(std::exchange(handle_, nullptr), false);
+    TcpHandle* handle = open_handle(loop_);
+    handle->connect_request.data = this;
+    last_error_ = uv_tcp_connect(&handle->connect_request, &handle->uv, address, on_connected);
+    if (last_error_ == 0) return attempts_.push_back(handle);
+    close_handle(handle, false);
   }
+  if (!attempts_.empty()) return;
+  if (last_error_ == UV_ECONNREFUSED || last_error_ == UV_ENOENT) stage_ = DialStage::kRefused;
   done_(std::unexpected(last_error_ == 0 ? "no address found" : uv_text(last_error_)));
 }
 
 void Dialer::connect_socket(const std::string& host, const std::string& path) {
+  stage_ = DialStage::kConnect;
   if (!fits_socket_address(path)) return done_(std::unexpected(uv_text(UV_ENAMETOOLONG)));
-  handle_ = open_handle(loop_, host);
-  handle_->connect_request.data = this;
-  uv_pipe_connect(&handle_->connect_request, &handle_->pipe, path.c_str(), on_connected);
+  TcpHandle* handle = attempts_.emplace_back(open_handle(loop_, host));
+  handle->connect_request.data = this;
+  uv_pipe_connect(&handle->connect_request, &handle->pipe, path.c_str(), on_connected);
 }
 
 void Dialer::on_connected(uv_connect_t* request, int status) noexcept {
-  if (auto* self = static_cast<Dialer*>(request->data)) self->connected(status);
+  if (auto* self = static_cast<Dialer*>(request->data)) self->connected(request, status);
 }
 
-void Dialer::connected(int status) {
-  TcpHandle* handle = std::exchange(handle_, nullptr);
+void Dialer::connected(const uv_connect_t* request, int status) {
+  const auto attempt = std::ranges::find_if(
+      attempts_, [request](const TcpHandle* each) { return &each->connect_request == request; });
+  CAPSTAN_ASSERT(attempt != attempts_.end());
+  TcpHandle* handle = *attempt;
+  attempts_.erase(attempt);
   if (status == 0 && handle->socket.empty() && connected_to_itself(handle->uv))
     status = UV_ECONNREFUSED;
-  if (status >= 0) return done_(handle);
+  if (status >= 0) {
+    stage_ = DialStage::kConnected;
+    cancel(false);
+    return done_(handle);
+  }
   last_error_ = status;
   close_handle(handle, status == UV_ECONNREFUSED);
   try_next();

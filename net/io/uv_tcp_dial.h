@@ -9,6 +9,7 @@
 #include <string>
 #include <vector>
 
+#include "net/io/dial_stage.h"
 #include "net/io/uv_internal.h"
 
 namespace capstan::net {
@@ -38,7 +39,7 @@ void close_handle(TcpHandle* handle, bool abort);
 // Sets the options of a connected socket. Returns the remote address, or "" if it is unknown.
 std::string prepare_socket(TcpHandle* handle);
 
-// Resolves a host and tries its addresses in order, one at a time.
+// Resolves a host and tries its addresses in order. The first connection wins.
 class Dialer {
  public:
   // Receives the connected handle, which it then owns, or the reason for the last failure.
@@ -52,12 +53,16 @@ class Dialer {
   // and for a failure before start() returns.
   void start(const std::string& host, std::uint16_t port, Done done);
   void cancel(bool abort);
+  // Tries the next address beside the attempts in progress, whose hosts may be silent.
+  void add_attempt();
+  bool may_have_more_addresses() const { return lookup_ != nullptr; }
+  DialStage stage() const { return stage_; }
 
  private:
   void try_next();
   void connect_socket(const std::string& host, const std::string& path);
   static void on_connected(uv_connect_t* request, int status) noexcept;
-  void connected(int status);
+  void connected(const uv_connect_t* request, int status);
 
   Loop::State& loop_;
   Done done_;
@@ -65,7 +70,8 @@ class Dialer {
   std::vector<sockaddr_storage> addresses_;
   std::size_t next_ = 0;
   int last_error_ = 0;
-  TcpHandle* handle_ = nullptr;  // of the attempt in progress
+  DialStage stage_ = DialStage::kLookup;
+  std::vector<TcpHandle*> attempts_;  // in progress
 };
 
 }  // namespace capstan::net

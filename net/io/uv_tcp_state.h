@@ -88,6 +88,7 @@ struct TcpStream::State : Flushable, std::enable_shared_from_this<TcpStream::Sta
   bool finish_wanted = false;  // finish() came while dialling
 
   std::unique_ptr<Dialer> dialer;  // null: accepted
+  std::unique_ptr<Timer> next_address;
   std::string target;              // "host:port", as given
 
   // queue[0, in_flight) belong to the kernel's pending write; `offset` bytes of queue[0] are gone.

@@ -11,6 +11,7 @@ namespace capstan::net {
 namespace {
 
 constexpr Micros kAskEvery = 500 * kMillisecond;
+constexpr Micros kAskAttemptMax = 4 * kSecond;  // three slow round trips, with TLS
 constexpr Micros kCopyAskedFor = 2 * kSecond;  // of one who may not be there
 
 }  // namespace
@@ -49,7 +50,8 @@ struct PeerAsk::State final : LinkUser {
     }
     if (giver != nullptr) return ticker.start(kAskEvery, [this] { ask(); });
     for (std::unique_ptr<Link>& link : links) {
-      if (link->stage != Link::Stage::kOver) link->end(false);
+      const bool expired = now - link->opened >= kAskAttemptMax;
+      if (link->stage != Link::Stage::kOver && expired) link->end(false);
     }
     std::erase_if(links, [](const auto& link) { return link->done(); });
     for (const ListenAddress& at : addresses) {

@@ -12,7 +12,6 @@
 namespace capstan::net {
 namespace {
 
-constexpr std::size_t kAttemptsMax = 8;  // under way to one peer
 constexpr Micros kMismatchEvery = 5 * kSecond;
 constexpr Micros kCopyPatience = 30 * kSecond;  // between two pieces, or for its end
 constexpr std::size_t kCopiesMax = 16;
@@ -90,18 +89,6 @@ std::optional<std::string> PeerTransport::State::unknown_address(const Peer& pee
          theirs.address;
 }
 
-void PeerTransport::State::attempt(Peer& peer) {
-  peer.next_attempt = now() + in_turn(options.redial_interval);
-  const std::vector<ListenAddress> addresses = addresses_of(peer);
-  for (const ListenAddress& at : addresses) {
-    if (peer.attempts.size() >= kAttemptsMax * addresses.size()) drop(*peer.attempts.front());
-    auto link = std::make_unique<Link>(*this, Link::Stage::kDialled, peer.address.id, now());
-    const bool by_ip = peer.certified_by_ip && at.host == "localhost";
-    link->dial(loop, by_ip ? "127.0.0.1" : at.host, at.port, options.tls_for(at));
-    peer.attempts.push_back(std::move(link));
-  }
-}
-
 void PeerTransport::State::link_connected(Link& link) {
   if (Peer* peer = find(link.peer)) {
     send_own(*peer, link, FrameKind::kHello,
@@ -122,6 +109,10 @@ void PeerTransport::State::accepted(std::unique_ptr<TcpStream> stream) {
 }
 
 bool PeerTransport::State::link_begins(Link& link, ByteView first) {
+  if (probe && probe->recognises(first)) {
+    drop(link);
+    return false;
+  }
   return admit_certificate(link) && !answer_http(link, first);
 }
 
@@ -256,7 +247,10 @@ void PeerTransport::State::greeted_by_acceptor(Link& link, Peer& peer, const Hel
     return say_mismatch(peer.address.name, *why);
   }
   heard_of(peer, link, theirs);
-  if (!peer.ours_to_dial) return drop(link);  // our knock was heard
+  if (!peer.ours_to_dial) {  // our knock was heard
+    dial_answered(peer, DialError::Kind::kNoCallback);
+    return drop(link);
+  }
   link.clock_offset = measured_clock_offset(theirs.wall, link.opened, Loop::clock());
   std::string wall;
   put_u64(wall, static_cast<std::uint64_t>(Loop::clock().wall));
@@ -326,6 +320,8 @@ void PeerTransport::State::adopt(Peer& peer, std::unique_ptr<Link> link) {
           {{"peer", peer.address.name}});
   }
   link->now_up();
+  link->least_round_trip = std::min(now() - link->opened, kHandshakeMin);
+  peer.seen.dial = {};
   peer.link = std::move(link);
   peer.seen.connected = true;
   peer.seen.node = peer.link->greeting.disk;
@@ -346,6 +342,11 @@ void PeerTransport::State::adopt(Peer& peer, std::unique_ptr<Link> link) {
 // Not to be reached is no news; what can never work is.
 void PeerTransport::State::attempt_ended(Peer& peer, Link& link, CloseReason why,
                                          const std::string& text) {
+  if (why == CloseReason::kNoTls || why == CloseReason::kPlaintext) {
+    dial_answered(peer);
+  } else {
+    dial_failed(peer, link, text);
+  }
   drop(link);
   if (deaf_to(peer.address.id)) return;
   if (why == CloseReason::kNoTls && text.contains(" not valid for ")) {
@@ -368,6 +369,7 @@ void PeerTransport::State::attempt_ended(Peer& peer, Link& link, CloseReason why
 }
 
 void PeerTransport::State::link_plaintext(Link& link, ByteView first) {
+  if (probe && probe->recognises(first)) return drop(link);
   const std::string from = link.remote_host();
   const std::string expects = name + " expects TLS on its peer port, but ";
   if (!may_be_frame(first)) {

@@ -104,6 +104,9 @@ class Link : public StreamEvents {
   Micros heard_at = 0;        // likewise, of its last frame
   bool ended_unseen = false;  // ended behind a cut: nobody may know yet
   std::string end_text;
+  std::size_t address_index = 0;  // among those of the peer; only for a dialled link
+  Micros least_round_trip = 0;    // until the first pong, the duration of the handshake
+  std::uint64_t pongs = 0;
   NodeVersions versions = {};                               // of the peer
   ClusterVersion announced = ClusterVersion::k1;            // to the peer, since the link came up
   bool exchanges_clocks = false;                            // pings and pongs carry the wall clock

@@ -1,6 +1,7 @@
 // The inside of net/peer/peer_transport.h; only net/peer_*.cc include it.
 //
 //   peer_transport.cc   who there is, links that stand, time
+//   peer_dialling.cc    outgoing attempts and their errors
 //   peer_handshake.cc   from a connection to a link, and why there is none
 #pragma once
 
@@ -16,6 +17,7 @@
 #include "net/io/uv_loop.h"
 #include "net/io/uv_tcp.h"
 #include "net/io/uv_timer.h"
+#include "net/peer/address_probe.h"
 #include "net/peer/peer_certificates.h"
 #include "net/peer/peer_hello.h"
 #include "net/peer/peer_link.h"
@@ -24,6 +26,7 @@
 namespace capstan::net {
 
 inline constexpr Micros kHandshakeMin = 1 * kSecond;
+inline constexpr Micros kPeerTlsHandshakeMin = 2 * kTlsHandshakeTimeout;
 
 // An AP node that has nothing new beats every 10 heartbeat intervals (ap/gossip/beats.h). That says
 // as much as a ping, so only a link where less is said is pinged.
@@ -55,6 +58,7 @@ struct PeerTransport::State final : LinkUser {
     }
     Micros mismatch_at = 0;
     Micros next_attempt = 0;
+    Micros dial_known_until = 0;  // attempts that began earlier do not change seen.dial
     Micros last_sent = 0;
     Micros next_ping = 0;                      // whatever else was sent
     Micros protocol_in = 0, protocol_out = 0;  // the last frame that is no ping
@@ -81,11 +85,18 @@ struct PeerTransport::State final : LinkUser {
   void forget_if(const Which& which);
   void forget_guests();
 
+  // Dialling
+  void attempt(Peer& peer);
+  void redial(Peer& peer);
+  static void dial_failed(Peer& peer, const Link& link, const std::string& close_text);
+  void dial_answered(Peer& peer, DialError::Kind remaining = DialError::Kind::kNone) const;
+  ListenAddress advertised() const;
+  void probe_own_address();
+
   // Handshake
   Hello hello_to(MemberId to, bool knock) const;
   std::vector<ListenAddress> addresses_of(const Peer& peer) const;
   std::optional<std::string> unknown_address(const Peer& peer, const Hello& theirs) const;
-  void attempt(Peer& peer);
   void accepted(std::unique_ptr<TcpStream> stream);
   bool admit_certificate(Link& link);
   bool answer_http(Link& link, ByteView first);
@@ -130,10 +141,9 @@ struct PeerTransport::State final : LinkUser {
     return options.mode == Mode::kAp && now() >= peer.rests_from;
   }
   void sweep();
-  // A round trip is below E; TCP and the hellos take one each, and so does TLS.
-  Micros handshake_max() const {
-    return std::max((options.tls ? 3 : 2) * options.election_timeout, kHandshakeMin);
-  }
+  // TCP and the hellos take one round trip each. TLS also needs CPU time on both hosts.
+  Micros connect_max() const { return std::max(2 * options.election_timeout, kHandshakeMin); }
+  Micros handshake_max() const { return connect_max() + (options.tls ? kPeerTlsHandshakeMin : 0); }
 
   // Members of a large AP group watch each other (ap/gossip/membership.h): all links together are
   // looked after as often as those of the largest small one.
@@ -172,6 +182,9 @@ struct PeerTransport::State final : LinkUser {
   Rng chance;  // which frames are lost
   Micros last_tick = 0;
   Micros wall_origin = 0;  // the wall clock minus the monotonic clock, at the last tick
+  std::unique_ptr<AddressProbe> probe;
+  OwnAddress own_address;
+  Micros next_probe = 0;
   PeerCertificateCheck certificates;
   Timer ticker;
   Timer releaser;  // runs while frames are held

@@ -6,6 +6,7 @@
 #include "core/util/check.h"
 #include "core/util/coding.h"
 #include "core/util/trace.h"
+#include "net/io/tls_context.h"
 #include "net/peer/peer_clock.h"
 #include "net/peer/peer_state.h"
 #include "net/peer/refusal_codec.h"
@@ -18,6 +19,7 @@ constexpr std::size_t kGuestsMax = 16;
 constexpr Micros kGuestSilence = 5 * kSecond;  // then it is forgotten
 constexpr Micros kMeasureFactor = 20;          // x heartbeat interval: the round trip is measured
 constexpr Micros kClockSampleIntervalMax = ClockOffsets::kSampleLifetime / 2;
+constexpr std::uint64_t kRoundTripSamples = 3;
 constexpr std::size_t kOversizedAbove = kPeerQueueBytesMax / 2;  // bytes of a frame
 
 std::string millis(Micros time) { return std::to_string(time / kMillisecond) + " ms"; }
@@ -146,6 +148,7 @@ void PeerTransport::State::link_frame(Link& link, const Frame& frame, std::size_
     return link_bad(link, Error{ErrorCode::kMalformed, "frame from a different cluster"});
   }
   if (link.stage == Link::Stage::kUp) return frame_of_link(*peer, frame);
+  if (link.stage == Link::Stage::kDialled) dial_answered(*peer);
   if (link.stage == Link::Stage::kDialled && frame.kind == FrameKind::kHello) {
     const Result<Hello> theirs = decode_hello(frame.payload);
     if (!theirs) return link_bad(link, theirs.error());
@@ -240,6 +243,8 @@ void PeerTransport::State::frame_of_link(Peer& peer, const Frame& frame) {
       }
       const Micros took = clock.monotonic - asked;
       peer.counts.round_trip_micros.record(static_cast<std::uint64_t>(took));
+      peer.link->least_round_trip = std::min(peer.link->least_round_trip, took);
+      ++peer.link->pongs;
       Micros& smooth = peer.seen.round_trip;
       smooth = smooth < 0 ? took : smooth + (took - smooth) / 8;
       return;
@@ -313,6 +318,11 @@ void PeerTransport::State::transmit(Peer& peer, Link& link, FrameKind kind, std:
 
 void PeerTransport::State::link_ended(Link& link, CloseReason why, const std::string& text) {
   Peer* peer = find(link.peer);
+  // A handshake that has timed out says nothing about the TLS settings.
+  if (why == CloseReason::kNoTls && options.tls &&
+      now() - link.opened >= options.tls->options().handshake_timeout) {
+    why = CloseReason::kCannotConnect;
+  }
   if (link.stage == Link::Stage::kDialled) return attempt_ended(*peer, link, why, text);
   if (link.stage == Link::Stage::kAccepted && why == CloseReason::kNoTls) {
     const std::string from = link.remote_host();
@@ -338,6 +348,7 @@ void PeerTransport::State::link_bad(Link& link, const Error& error) {
   const bool dialled = link.stage == Link::Stage::kDialled;
   drop(link);
   if (peer == nullptr || !dialled) return;
+  dial_answered(*peer);
   const std::string where = peer->address.name + " at " + from;
   peer->seen.mismatch =
       error.code == ErrorCode::kMismatch
@@ -406,6 +417,7 @@ void PeerTransport::State::tick() {
   const auto give_up_old = [&](std::vector<std::unique_ptr<Link>>& list) {
     while (!list.empty() && now() - list.front()->opened > handshake_max()) drop(*list.front());
   };
+  probe_own_address();
   forget_guests();
   give_some();
   give_up_old(greeting);
@@ -421,13 +433,11 @@ void PeerTransport::State::tick_peer(Peer& peer) {
     lose(peer, "it does not support the cluster version");
   }
   const Micros silence_max = options.election_timeout * (rests(peer) ? kRestSilence : 1);
-  if (peer.link && now() - peer.silent_since > in_turn(silence_max)) {
+  if (peer.link &&
+      now() - peer.silent_since > std::max(in_turn(silence_max), 2 * peer.link->least_round_trip)) {
     lose(peer, "no messages received for " + millis(now() - peer.silent_since));
   }
-  if (!peer.link) {
-    if (now() >= peer.next_attempt) attempt(peer);
-    return;
-  }
+  if (!peer.link) return redial(peer);
   // Beside a live link, a mismatch concerns another process. It repeats while that process runs.
   if (now() - peer.mismatch_at > 15 * kRedialInterval) peer.seen.mismatch.clear();
   // Whatever is sent says that we are there. Where both ends are quiet the dialler pings, and the
@@ -529,6 +539,9 @@ PeerState PeerTransport::state(MemberId id) const {
   PeerState out = peer->seen;
   out.name = peer->address.name;
   if (peer->link) out.queued_bytes = peer->link->queued_bytes() + peer->held_bytes;
+  if (peer->link && peer->link->pongs >= kRoundTripSamples) {
+    out.least_round_trip = peer->link->least_round_trip;
+  }
   return out;
 }
 

@@ -18,6 +18,9 @@
 // out every heartbeat in which nothing else did, so only a dead peer or network is silent. Between
 // AP nodes that have nothing new to say both times are longer, and in groups of more than 16.
 //
+// A link may also be silent for two of its round trips. No attempt starts while two to the same
+// address are in their TLS handshakes.
+//
 // With a TlsContext every link is encrypted, and both ends show and check certificates as it says.
 // A node with TLS and one without cannot meet; each hears of it in plaintext, as of a mismatch.
 //
@@ -54,6 +57,7 @@
 #include "core/util/time.h"
 #include "core/util/types.h"
 #include "core/util/url.h"
+#include "net/peer/dial_error.h"
 #include "net/peer/faults.h"
 #include "net/peer/frame.h"
 
@@ -155,6 +159,15 @@ struct PeerState {
   std::uint64_t disk_changes = 0;
   std::size_t queued_bytes = 0;
   std::vector<std::string> client_urls;  // as the peer last told; printable, at most 200 bytes each
+  DialError dial;                // of the last attempt at its first address; none with a link
+  Micros least_round_trip = -1;  // of the link; -1: too few samples
+};
+
+// Where the advertised peer address of this node leads (net/peer/address_probe.h).
+struct OwnAddress {
+  enum class Leads : std::uint8_t { kUnknown, kHere, kOtherNode, kTlsFailure, kNowhere };
+  Leads leads = Leads::kUnknown;
+  std::string error = {};
 };
 
 // Counted at the frame layer, headers and padding included; what faults dropped is not in bytes.
@@ -195,6 +208,9 @@ class PeerTransport {
   void activate(ClusterVersion version);
 
   PeerState state(MemberId peer) const;
+  // The first peer address that this node advertises, and the result of its last probe.
+  HostPort advertised() const;
+  const OwnAddress& own_address() const;
   // Of one peer, over all its connections; of all together with MemberId{}.
   PeerCounts counts(MemberId peer = {}) const;
 
