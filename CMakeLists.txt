@@ -132,6 +132,7 @@ target_link_libraries(capstan_node PRIVATE PkgConfig::CRYPT)
 target_link_libraries(capstan_node PRIVATE capstan_schema)
 target_link_libraries(capstan_node PRIVATE PkgConfig::YAML)
 capstan_unit(capstan_node setup COLD FILES node/config/*.cc node/admin/api_client.cc
+  node/admin/diagnosis.cc
   node/admin/heal_*.cc node/admin/overview.cc node/server/join.cc node/server/restore.cc)
 capstan_unit(capstan_node startup COLD FILES node/startup/*.cc)
 capstan_unit(capstan_node history COLD FILES node/server/request_history.cc)

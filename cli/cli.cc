@@ -156,16 +156,39 @@ OrExit<std::vector<Endpoint>> Cli::endpoints() const {
   return out;
 }
 
+OrExit<std::vector<Endpoint>> Cli::live_endpoints() {
+  auto all = endpoints();
+  if (!all || all->size() == 1) return all;
+  if (!live_endpoint_) {
+    const auto first = client_->first_responding(*all);
+    if (!first) {
+      ApiAnswer none = first.error().back();
+      if (none.failure != ApiAnswer::Failure::kTls) none.failure = ApiAnswer::Failure::kNobody;
+      none.why = separated_by("; ", first.error(), &ApiAnswer::why);
+      return std::unexpected(unreachable(none, false));
+    }
+    live_endpoint_ = *first;
+  }
+  std::ranges::rotate(*all, all->begin() + static_cast<std::ptrdiff_t>(*live_endpoint_));
+  return all;
+}
+
+std::optional<Endpoint> Cli::address_for(const PeerStatus& member) const {
+  return member.self && only_member_at_ ? only_member_at_ : client_address(member);
+}
+
 OrExit<std::vector<PeerStatus>> Cli::members() {
-  const auto all = endpoints();
+  const auto all = live_endpoints();
   if (!all) return std::unexpected(all.error());
   ApiAnswer answer;
   for (const Endpoint& at : *all) {
     answer = client_->ask({at, "GET", "/api/v1/members", ""});
-    if (answer.failure != ApiAnswer::Failure::kNone) continue;
     if (auto* result = std::get_if<MembersResult>(&answer.reply.body)) {
+      only_member_at_ = result->members.size() == 1 ? std::optional(at) : std::nullopt;
+      if (socket_path(at.host)) only_member_at_.reset();
       return std::move(result->members);
     }
+    live_endpoint_.reset();
   }
   return std::unexpected(unreachable(answer, false));
 }
@@ -173,7 +196,9 @@ OrExit<std::vector<PeerStatus>> Cli::members() {
 OrExit<std::vector<PeerStatus>> Cli::members_to_ask() {
   auto list = members();
   if (!list) return std::unexpected(list.error());
-  const auto all = endpoints();
+  if (only_member_at_) list->front().client_urls = {url_text(*only_member_at_)};
+  const auto all = live_endpoints();
+  if (!all) return std::unexpected(all.error());
   std::optional<ApiAnswer> problem;
   for (const Endpoint& at : *all) {
     problem = log_in(at);
@@ -190,7 +215,7 @@ OrExit<std::vector<KeyspaceRule>> Cli::ap_keyspaces(const std::vector<PeerStatus
   const bool one = flags_.has("keyspace");
   std::vector<KeyspaceRule> found;
   for (const PeerStatus& member : members) {
-    const std::optional<Endpoint> at = client_address(member);
+    const std::optional<Endpoint> at = address_for(member);
     if (!at || member.witness) continue;
     const ApiAnswer answer =
         client_->ask({*at, "POST", "/api/v1/kv", kv_request_json(KeyspaceRequest{})});
@@ -212,9 +237,11 @@ OrExit<std::vector<KeyspaceRule>> Cli::ap_keyspaces(const std::vector<PeerStatus
   return found;
 }
 
-OrExit<ApiAnswer> Cli::get(const std::string& path) { return send({{}, "GET", path, ""}, false); }
+OrExit<ApiAnswer> Cli::get(const std::string& path) {
+  return send({{}, "GET", path, ""}, false, true);
+}
 
-OrExit<ApiAnswer> Cli::send(ApiCall call, bool is_write) {
+OrExit<ApiAnswer> Cli::send(ApiCall call, bool is_write, bool repeatable) {
   std::vector<Endpoint> targets;
   if (flags_.has("node")) {
     const std::string name = flags_.text("node");
@@ -225,20 +252,25 @@ OrExit<ApiAnswer> Cli::send(ApiCall call, bool is_write) {
       return std::unexpected(
           usage("unknown member " + name + "; the members are " + listed(names_of(*list)) + "."));
     }
-    const std::optional<Endpoint> at = client_address(*found);
+    const std::optional<Endpoint> at = address_for(*found);
     if (!at) {
       return std::unexpected(
           usage("the client address of " + name + " is not known yet; use --endpoints."));
     }
     targets = {*at};
   } else {
-    const auto all = endpoints();
+    const auto all = live_endpoints();
     if (!all) return std::unexpected(all.error());
     targets = *all;
   }
   const auto attempt = [&] {
     std::optional<ApiAnswer> problem = log_in(call.at);
-    return problem ? *std::move(problem) : client_->ask(call);
+    if (!problem) return client_->ask(call);
+    // After an unanswered login, the call itself was not sent.
+    if (problem->failure == ApiAnswer::Failure::kSilent) {
+      problem->failure = ApiAnswer::Failure::kNobody;
+    }
+    return *std::move(problem);
   };
   ApiAnswer answer;
   for (const Endpoint& at : targets) {
@@ -248,6 +280,8 @@ OrExit<ApiAnswer> Cli::send(ApiCall call, bool is_write) {
     if (answer.reply.reason == Reason::kInvalidToken && std::exchange(logged_in_, false)) {
       answer = attempt();
     }
+    if (answer.failure != ApiAnswer::Failure::kNone) live_endpoint_.reset();
+    if (answer.failure == ApiAnswer::Failure::kSilent && repeatable && !answer.oversized) continue;
     // only where surely nothing was done may the next one be tried
     const bool nothing_sent =
         answer.failure == ApiAnswer::Failure::kNobody || answer.failure == ApiAnswer::Failure::kTls;
@@ -272,8 +306,10 @@ OrExit<ApiAnswer> Cli::ask(RequestBody body, Micros timeout, Epoch epoch) {
   request.after = session_;
   std::optional<std::string> json = encode_if_utf8(request);
   if (!json) return std::unexpected(usage(kNotUtf8));
+  const bool repeatable = std::holds_alternative<RangeRequest>(request.body) ||
+                          std::holds_alternative<LeaseKeepAliveRequest>(request.body);
   OrExit<ApiAnswer> answer =
-      send({{}, "POST", "/api/v1/kv", *std::move(json)}, is_write(request.body));
+      send({{}, "POST", "/api/v1/kv", *std::move(json)}, is_write(request.body), repeatable);
   if (answer && answer->reply.session) {
     session_ = *answer->reply.session;
     talk("session token: " + printable(session_));
@@ -293,7 +329,7 @@ std::vector<Asked> Cli::ask_each(const std::vector<PeerStatus>& members, const s
   std::vector<ApiCall> calls;
   std::vector<std::size_t> whose;
   for (std::size_t i = 0; i < members.size(); ++i) {
-    out.push_back({members[i], client_address(members[i]), {}});
+    out.push_back({members[i], address_for(members[i]), {}});
     out.back().answer.failure = ApiAnswer::Failure::kNobody;
     if (!out.back().at) continue;
     calls.push_back({*out.back().at, method, path, bodies.empty() ? "" : bodies[i]});
@@ -393,7 +429,7 @@ std::string Cli::elsewhere(const ApiAnswer& answer) {
     const auto* other = status_in(theirs[i].reply.body);
     if (other != nullptr && other->alone_for < 0)
       return "Another node is available: --node " + names[i] + ". ";
-    if (theirs[i].failure == ApiAnswer::Failure::kSilent && silent.empty()) silent = names[i];
+    if (theirs[i].timed_out && silent.empty()) silent = names[i];
   }
   return silent.empty()
              ? ""

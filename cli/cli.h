@@ -62,6 +62,10 @@ class Cli {
   // The levels of --consistency on the command line.
   Consistency consistency() const { return consistency_; }
   ApiClient& client() { return *client_; }
+  OrExit<std::vector<Endpoint>> endpoints() const;
+  // Where to ask a member. The only member of a cluster is asked at the endpoint that listed it,
+  // which may be a forwarded port.
+  std::optional<Endpoint> address_for(const PeerStatus& member) const;
 
   // Asks the member of --node, else the first of --endpoints that answers.
   OrExit<ApiAnswer> get(const std::string& path);
@@ -123,14 +127,18 @@ class Cli {
 
  private:
   Cli(const Invocation& call, Parsed flags) : call_(call), flags_(std::move(flags)) {}
-  OrExit<std::vector<Endpoint>> endpoints() const;
-  OrExit<ApiAnswer> send(ApiCall call, bool is_write);
+  // --endpoints, beginning with one that has responded. A write is thus not sent to a silent host.
+  OrExit<std::vector<Endpoint>> live_endpoints();
+  // A repeatable call also goes to the next endpoint after it was sent without a response.
+  OrExit<ApiAnswer> send(ApiCall call, bool is_write, bool repeatable);
   // Logs in there, once, if --user says so. Nullopt: it did, or need not; else what came back.
   std::optional<ApiAnswer> log_in(const Endpoint& at);
   // The way out of a refusal for want of a quorum, as a sentence; empty: none is known.
   std::string elsewhere(const ApiAnswer& answer);
 
   bool logged_in_ = false;
+  std::optional<std::size_t> live_endpoint_;  // forgotten when a call fails
+  std::optional<Endpoint> only_member_at_;
   std::optional<std::string> password_;  // kept, so that a second login does not prompt
   Consistency consistency_;
   std::string session_;  // the token of --after, and then that of the latest reply

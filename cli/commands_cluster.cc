@@ -2,27 +2,16 @@
 #include "cli/commands_cluster.h"
 
 #include <algorithm>
+#include <nlohmann/json.hpp>
 #include <string>
 
+#include "cli/cluster_survey.h"
 #include "cli/status_table.h"
 #include "net/http/json_api.h"
 #include "net/peer/faults.h"
 
 namespace capstan::node {
 namespace {
-
-std::string short_failure(const ApiAnswer& answer) {
-  switch (answer.failure) {
-    case ApiAnswer::Failure::kNobody:
-      return "unreachable";
-    case ApiAnswer::Failure::kForeign:
-      return "not Capstan";
-    case ApiAnswer::Failure::kTls:
-      return "no TLS";
-    default:
-      return "no answer";
-  }
-}
 
 int status_command(Cli& cli) {
   if (!cli.words().empty()) {
@@ -41,7 +30,8 @@ extern const Subcommand kStatusCommand = {
     .run = status_command,
     .help = R"(capstan status [flags]    show reachability, leader and convergence
 
-The command queries every node. With --node, it shows one node's view.
+The command queries every member and endpoint, and gives the cause and the next
+step for each problem. With --node, it shows one node's view.
 )"};
 
 int show_status(Cli& cli, Epoch keyspace) {
@@ -57,25 +47,23 @@ int show_status(Cli& cli, Epoch keyspace) {
   }
   const auto members = cli.members();
   if (!members) return members.error();
-  const std::vector<Asked> asked = cli.ask_each(*members, "GET", path);
-  std::vector<NodeView> views;
-  std::string json, causes;
-  for (const Asked& one : asked) {
-    NodeView view{one.member.name, one.at ? to_text(*one.at) : "", {}, ""};
-    const auto* status = status_in(one.answer.reply.body);
-    if (one.answer.failure == ApiAnswer::Failure::kNone && status != nullptr) {
-      view.status = *status;
-      json += (json.empty() ? "" : ",") + one.answer.json;
-    } else {
-      view.why = one.at ? short_failure(one.answer) : "address unknown";
-      // Scripts match the values that --plain prints.
-      if (cli.plain() && view.why == "unreachable") view.why = "nobody there";
-      if (one.answer.reply.reason == Reason::kUnreachable) causes += one.answer.why + "\n";
-    }
-    views.push_back(std::move(view));
+  ClusterSurvey survey = survey_cluster(cli, *members, path);
+  if (cli.json()) {
+    std::string json = nodes_json(survey.json);
+    const std::string warnings =
+        nlohmann::json(survey.warnings)
+            .dump(-1, ' ', false, nlohmann::json::error_handler_t::replace);
+    if (!survey.warnings.empty()) json.insert(json.size() - 1, ",\"warnings\":" + warnings);
+    return cli.finish(json);
   }
-  if (cli.json()) return cli.finish(nodes_json(json));
-  return cli.finish(cli.plain() ? status_plain(views) : status_table(views) + causes);
+  if (cli.plain()) {
+    for (NodeView& view : survey.views) {
+      if (view.why == "unreachable") view.why = "nobody there";  // scripts match these values
+    }
+    return cli.finish(status_plain(survey.views));
+  }
+  return cli.finish(status_table(survey.views, survey.has_other_cluster) +
+                    separated_by("\n", survey.warnings));
 }
 
 // ---- lab ----------------------------------------------------------------------------------------

@@ -30,6 +30,20 @@ std::optional<std::string> selected_prefix(const Cli& cli, std::size_t skipped) 
   return selects_default(cli) ? std::string() : cli.words().back();
 }
 
+// An AP cluster starts its Raft log at the first request for a change, even one that fails.
+OrExit<void> announce_raft_log(Cli& cli) {
+  if (cli.quiet() || cli.json()) return {};
+  const auto answer = cli.ask(KeyspaceRequest{});
+  if (!answer) return std::unexpected(answer.error());
+  const auto* all = std::get_if<KeyspacesResult>(&answer->reply.body);
+  if (all == nullptr || all->rules != KeyspaceRules(Mode::kAp).all()) return {};
+  cli.talk(
+      "note: keyspace settings need a Raft log, which this AP cluster keeps from now on. Changing "
+      "them needs a majority of the members. Rebuilding a lost disk needs an intact majority "
+      "instead of one replica.");
+  return {};
+}
+
 OrExit<KeyspaceRule> find_rule(Cli& cli, const std::string& prefix,
                                const std::string& if_none = {}) {
   const auto answer = cli.ask_for<KeyspacesResult>(KeyspaceRequest{}, true);
@@ -207,6 +221,7 @@ int set_scripts(Cli& cli, const KeyspaceRule& rule) {
   bool good = true;
   const auto scripts = word_of<ScriptRule>(cli, "scripts", kScriptWords, good);
   if (!scripts) return cli.usage(cli.flags().invalid("scripts", "read or write").sentence);
+  if (const auto told = announce_raft_log(cli); !told) return told.error();
   const auto answer =
       cli.ask_ok(KeyspaceRequest{.action = KeyspaceRequest::Action::kConfigure,
                                  .rule = {.prefix = rule.prefix, .scripts = scripts}});
@@ -229,6 +244,7 @@ int set_levels(Cli& cli, const KeyspaceRule& rule) {
         "set requires --consistency=LEVELS or --scripts=RULE; the level default clears the "
         "levels.");
   }
+  if (const auto told = announce_raft_log(cli); !told) return told.error();
   const auto answer = cli.ask_ok(
       KeyspaceRequest{.action = KeyspaceRequest::Action::kConfigure,
                       .rule = {.prefix = rule.prefix, .consistency = cli.consistency()}});
@@ -327,7 +343,7 @@ std::string out_of_reach(Cli& cli, const KeyspaceRule& wanted,
                          const std::vector<PeerStatus>& members, bool* few) {
   std::set<MemberId> answer, reached;
   for (const PeerStatus& member : members) {
-    const auto at = client_address(member);
+    const auto at = cli.address_for(member);
     if (!at) continue;
     const ApiAnswer said = cli.client().ask({*at, "GET", "/api/v1/status", ""});
     const StatusResult* status = status_in(said.reply.body);
@@ -507,6 +523,7 @@ int see_it_through(Cli& cli, const KeyspaceRule& begun) {
 int create(Cli& cli, const std::string& prefix) {
   const auto wanted = wanted_rule(cli, prefix);
   if (!wanted) return wanted.error();
+  if (const auto told = announce_raft_log(cli); !told) return told.error();
   const auto answer =
       cli.ask_ok(KeyspaceRequest{.action = KeyspaceRequest::Action::kCreate, .rule = *wanted});
   if (!answer) return answer.error();
@@ -538,6 +555,7 @@ int switch_mode_command(Cli& cli) {
   const auto there = find_rule(cli, wanted->prefix);
   if (!there) return there.error();
   if (cli.flags().on("dry-run")) return dry_run(cli, *there, *wanted);
+  if (const auto told = announce_raft_log(cli); !told) return told.error();
   const auto begun =
       cli.ask(KeyspaceRequest{.action = KeyspaceRequest::Action::kSwitch, .rule = *wanted});
   if (!begun) return begun.error();

@@ -21,6 +21,7 @@
 #include "node/config/exit_codes.h"
 #include "node/config/log_outputs.h"
 #include "node/config/output.h"
+#include "node/config/own_address.h"
 #include "node/server/join.h"
 #include "node/server/node.h"
 #include "node/server/service_notify.h"
@@ -115,6 +116,10 @@ int serve_command(const Invocation& call) {
   }
 
   net::Loop loop;
+  const Result<NodeFiles> files = read_node_files(posix_file_system(), config->data_dir);
+  if (const Status ok = settle_own_address(loop, *config, files && !files->identity); !ok) {
+    return call.fail(ok.error().context, exit_of(ok.error()));
+  }
   Result<StartPlan> plan =
       prepare_start(posix_file_system(), *std::move(config),
                     std::bind_front(ask_cluster, std::ref(loop), join_login(*parsed)));

@@ -18,7 +18,13 @@ const PeerStatus* peer_in(const NodeView& node, const std::string& name) {
 
 bool reaches(const NodeView& from, const NodeView& to) {
   const PeerStatus* peer = peer_in(from, to.name);
-  return peer != nullptr && (peer->self || peer->reachable);
+  if (peer == nullptr) return false;
+  // A node that is rebuilding may not have opened the keyspace, although its links work.
+  const auto rebuilds = [](const NodeView& node) {
+    return node.status && node.status->lifecycle.state == "rebuilding";
+  };
+  return peer->self || peer->reachable ||
+         (peer->round_trip >= 0 && (rebuilds(from) || rebuilds(to)));
 }
 
 std::string side_letter(int side) {
@@ -77,7 +83,9 @@ std::string lifecycle_lines(const std::vector<NodeView>& nodes) {
     // The verdict explains a lost quorum, and the errors explain the remaining states.
     const bool is_explained = own.state != "founding" && own.state != "joining" &&
                               own.state != "rebuilding" && own.state != "catching_up";
-    if (!is_explained && !own.unready.empty()) out += "not ready: " + own.unready.front() + "\n";
+    if (is_explained || own.unready.empty()) continue;
+    if (std::ranges::count(node.status->errors, own.unready.front()) > 0) continue;
+    out += "not ready: " + own.unready.front() + "\n";
   }
   return out;
 }
@@ -106,6 +114,8 @@ std::string lonely_lines(const std::vector<NodeView>& nodes) {
     if (!node.status || node.status->alone_for < 0) continue;
     std::vector<std::string> missing;
     for (const PeerStatus& peer : node.status->peers) {
+      const auto other = std::ranges::find(nodes, peer.name, &NodeView::name);
+      if (other != nodes.end() && reaches(node, *other)) continue;
       if (!peer.self && !peer.reachable) missing.push_back(peer.name);
     }
     if (missing.empty()) continue;
@@ -209,7 +219,8 @@ std::string consistency_lines(const std::vector<NodeView>& nodes) {
   return out;
 }
 
-std::string verdict(const std::vector<NodeView>& nodes, const std::vector<int>& sides) {
+std::string verdict(const std::vector<NodeView>& nodes, const std::vector<int>& sides,
+                    bool has_other_cluster) {
   int answered = 0;
   const StatusResult* best = nullptr;
   for (const NodeView& node : nodes) {
@@ -252,6 +263,7 @@ std::string verdict(const std::vector<NodeView>& nodes, const std::vector<int>& 
   if (any_lifecycle(nodes, [](const LifecycleStatus& s) { return !s.data_loss.empty(); })) {
     return out + "   DATA LOSS\n";
   }
+  if (has_other_cluster) return out + "   DIFFERENT CLUSTERS\n";
   if (any_lifecycle(nodes, [](const LifecycleStatus& s) { return s.state == "rebuilding"; })) {
     return out + "   rebuilding\n";
   }
@@ -301,7 +313,7 @@ std::vector<int> sides_of(const std::vector<NodeView>& nodes) {
   return sides;
 }
 
-std::string status_table(const std::vector<NodeView>& nodes) {
+std::string status_table(const std::vector<NodeView>& nodes, bool has_other_cluster) {
   const std::vector<int> sides = sides_of(nodes);
   const bool ap = mode_of(nodes) == Mode::kAp;
   std::vector<TableRow> rows{{"NODE", "ADDRESS", "STATE", "REACHES", ap ? "CONFLICTS" : "TERM",
@@ -310,9 +322,9 @@ std::string status_table(const std::vector<NodeView>& nodes) {
     rows.push_back(row_of(nodes[i], sides[i], side_count(sides) > 1, "none"));
     if (nodes[i].status) rows.back()[2] = state_of(*nodes[i].status);
   }
-  std::string out = aligned(rows, {4, 5}) + verdict(nodes, sides) + no_quorum_line(nodes) +
-                    lonely_lines(nodes) + lifecycle_lines(nodes) + lag_lines(nodes) +
-                    bridge_lines(nodes) + consistency_lines(nodes);
+  std::string out = aligned(rows, {4, 5}) + verdict(nodes, sides, has_other_cluster) +
+                    no_quorum_line(nodes) + lonely_lines(nodes) + lifecycle_lines(nodes) +
+                    lag_lines(nodes) + bridge_lines(nodes) + consistency_lines(nodes);
   std::set<std::string> told;
   for (const NodeView& node : nodes) {
     if (!node.status) continue;

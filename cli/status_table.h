@@ -25,7 +25,7 @@ std::vector<int> sides_of(const std::vector<NodeView>& nodes);
 bool all_equal(const std::vector<NodeView>& nodes);
 
 // NODE ADDRESS STATE REACHES ... and the sentences below it.
-std::string status_table(const std::vector<NodeView>& nodes);
+std::string status_table(const std::vector<NodeView>& nodes, bool has_other_cluster = false);
 // Tab-separated, no header: name, address, state, reaches, term, applied, side.
 std::string status_plain(const std::vector<NodeView>& nodes);
 

@@ -4,11 +4,49 @@ groups:
   - name: capstan
     rules:
       - alert: CapstanDown
-        expr: up{job="capstan"} == 0
+        expr: >
+          up{job=~".*capstan.*"} == 0
+          or (up == 0 and on (job, instance) max_over_time(capstan_build_info[7d]))
         for: 30s
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.instance }} is down"
+
+      # Service discovery can remove dead targets, which then have no `up` series.
+      - alert: CapstanClusterDown
+        expr: >
+          count by (job) (max_over_time(capstan_build_info[1d]))
+          unless count by (job) (capstan_build_info)
+        for: 30s
+        labels: {severity: critical}
+        annotations:
+          summary: "No node of {{ $labels.job }} responds"
+
+      - alert: CapstanCertificateExpiring
+        expr: capstan_certificate_expiry_timestamp_seconds - time() < 30 * 86400
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }}: {{ $labels.flag }} expires within 30 days; replace the file"
+
+      - alert: CapstanCertificateExpiryImminent
+        expr: capstan_certificate_expiry_timestamp_seconds - time() < 3 * 86400
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }}: {{ $labels.flag }} has expired or expires within 3 days"
+
+      - alert: CapstanMajorityLost
+        expr: capstan_problems{cause="majority_lost"} > 0
+        for: 30s
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }}: the Raft log has lost its majority; run capstan status"
+
+      - alert: CapstanPeerProblem
+        expr: capstan_problems{cause=~"(peer|address)_.*"} > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }}: {{ $labels.cause }}; run capstan status"
 
       - alert: CapstanNoQuorum
         expr: capstan_has_quorum == 0

@@ -1,5 +1,7 @@
 #include "node/admin/api_client.h"
 
+#include <algorithm>
+#include <functional>
 #include <nlohmann/json.hpp>
 #include <utility>
 
@@ -8,6 +10,7 @@
 #include "net/http/json_api.h"
 #include "net/io/tls_refusal.h"
 #include "net/io/uv_loop.h"
+#include "net/io/uv_timer.h"
 
 namespace capstan::node {
 namespace {
@@ -129,12 +132,45 @@ std::vector<ApiAnswer> ApiClient::ask_all(const std::vector<ApiCall>& calls) {
     call.body = calls[i].body;
     state_->http->call(std::move(call), [&, i, begin](Result<net::HttpResponse> response) {
       answers[i].took = net::Loop::clock().monotonic - begin;
+      answers[i].timed_out = !response && answers[i].took >= state_->timeout;
       take(answers[i], calls[i].path, std::move(response));
       if (--waiting == 0) state_->loop.stop();
     });
   }
   if (waiting > 0) state_->loop.run();
   return answers;
+}
+
+std::expected<std::size_t, std::vector<ApiAnswer>> ApiClient::first_responding(
+    const std::vector<Endpoint>& endpoints) {
+  // A separate client drops the calls that are still waiting when it ends.
+  const auto http = net::HttpClient::create(state_->loop);
+  net::Timer head_start(state_->loop);
+  std::vector<ApiAnswer> failures(endpoints.size());
+  std::optional<std::size_t> winner;
+  std::size_t started = 0, failed = 0;
+  std::function<void()> start_next = [&] {
+    if (winner || started == endpoints.size()) return;
+    const std::size_t index = started++;
+    head_start.start(kSecond, [&] { start_next(); });
+    net::HttpCall call = call_to(endpoints[index]);
+    call.path = "/version";
+    call.headers.clear();
+    http->call(std::move(call), [&, index](Result<net::HttpResponse> response) {
+      if (response || response.error().code == ErrorCode::kMalformed) {
+        winner = std::min(index, winner.value_or(index));
+        return state_->loop.stop();
+      }
+      failures[index].at = endpoints[index];
+      take(failures[index], "", std::move(response));
+      if (++failed == endpoints.size()) return state_->loop.stop();
+      if (index + 1 == started) start_next();
+    });
+  };
+  start_next();
+  if (started > 0) state_->loop.run();
+  if (winner) return *winner;
+  return std::unexpected(std::move(failures));
 }
 
 ApiAnswer ApiClient::ask(const ApiCall& call) { return std::move(ask_all({call}).front()); }

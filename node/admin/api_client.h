@@ -1,6 +1,7 @@
 // The command line's way to nodes: /api/v1 over HTTP, asked and waited for.
 #pragma once
 
+#include <expected>
 #include <memory>
 #include <optional>
 #include <string>
@@ -29,7 +30,7 @@ struct ApiCall {
 struct ApiAnswer {
   enum class Failure {
     kNone,
-    kNobody,   // nobody listens there: nothing was sent
+    kNobody,   // no connection was made: nothing was sent
     kSilent,   // sent, no answer in time or the connection broke: it may have been applied
     kForeign,  // what answers there is not Capstan
     kTls,      // one side has TLS and the other not, or a certificate does not hold: nothing was
@@ -37,6 +38,7 @@ struct ApiAnswer {
   };
   Failure failure = Failure::kNone;
   bool oversized = false;  // kSilent, because the reply exceeded the client's limit
+  bool timed_out = false;  // kNobody or kSilent, because the host did not respond in time
   std::string why;  // a sentence without the address
   Endpoint at;
   std::string json;  // as it came
@@ -63,6 +65,10 @@ class ApiClient {
   // All at once; answers in the order of the calls.
   std::vector<ApiAnswer> ask_all(const std::vector<ApiCall>& calls);
   ApiAnswer ask(const ApiCall& call);
+  // The index of the first endpoint that responds to a request without effect. Each has a head
+  // start of at most a second over the next. If none responds, the error has every failure.
+  std::expected<std::size_t, std::vector<ApiAnswer>> first_responding(
+      const std::vector<Endpoint>& endpoints);
 
  private:
   struct State;

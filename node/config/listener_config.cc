@@ -10,6 +10,7 @@
 
 #include "core/util/limits.h"
 #include "core/util/url.h"
+#include "net/io/host_addresses.h"
 #include "node/config/addresses.h"
 #include "node/config/terminal.h"
 #include "node/config/tls_flags.h"
@@ -150,6 +151,7 @@ Checked<const ConfiguredMember*> joining(ServeConfig& config, const std::string&
 // Which member of the list --listen and --name mean. They must mean the same one.
 Checked<const ConfiguredMember*> self_in_join(ServeConfig& config, const Parsed& parsed,
                                               const std::optional<HostPort>& listen) {
+  const std::string flag = parsed.has("advertise") ? "--advertise" : "--listen";
   const ConfiguredMember* by_address = nullptr;
   if (listen) {
     const HostPort peer{listen->host, listen->port + 1};
@@ -173,7 +175,7 @@ Checked<const ConfiguredMember*> self_in_join(ServeConfig& config, const Parsed&
                    "; add " + name + "=HOST:PORT on every node.");
     }
     if (by_address != nullptr && by_address != by_name) {
-      return wrong("--listen is " + by_address->name + "'s address in --join, but --name is " +
+      return wrong(flag + " is " + by_address->name + "'s address in --join, but --name is " +
                    name + "; correct one of them.");
     }
     return by_name;
@@ -181,12 +183,28 @@ Checked<const ConfiguredMember*> self_in_join(ServeConfig& config, const Parsed&
   if (by_address != nullptr) return by_address;
   if (config.members.size() == 1) return &config.members.front();
   if (listen) {
-    return wrong("--listen=" + to_text(*listen) +
+    return wrong(flag + '=' + to_text(*listen) +
                  " is not in --join. Add it on every node, or select a listed member with --name. "
                  "To join an existing cluster, specify a new --name.");
   }
   return wrong("cannot determine which member of --join this node is. Specify --name=" +
                config.members.front().name + " or --listen=HOST:PORT.");
+}
+
+// The address of a single node that has neither --advertise nor --join.
+HostPort derived_address(const HostPort& listen) {
+  if (!any_address(listen.host)) return listen;
+  return {net::primary_address(listen.host.contains(':')).value_or("127.0.0.1"), listen.port};
+}
+
+Checked<HostPort> advertised_address(const Parsed& parsed, const HostPort& listen) {
+  Checked<HostPort> at = parse_address("advertise", parsed.text("advertise"), listen.port,
+                                       scheme_of(parsed, kClientPort));
+  if (at && (any_address(at->host) || at->port == 0 || at->port == 65535)) {
+    return std::unexpected(
+        parsed.invalid("advertise", "the address of one host, with a port from 1 to 65534"));
+  }
+  return at;
 }
 
 Checked<void> short_form(const Parsed& parsed, ServeConfig& config) {
@@ -204,6 +222,12 @@ Checked<void> short_form(const Parsed& parsed, ServeConfig& config) {
     if (!address) return std::unexpected(address.error());
     listen = *address;
   }
+  std::optional<HostPort> advertised;
+  if (listen && parsed.has("advertise")) {
+    Checked<HostPort> address = advertised_address(parsed, *listen);
+    if (!address) return std::unexpected(address.error());
+    advertised = *address;
+  }
   if (parsed.has("join")) {
     const std::string text = parsed.text("join");
     Checked<std::vector<ConfiguredMember>> members = parse_join(text, clients);
@@ -212,14 +236,15 @@ Checked<void> short_form(const Parsed& parsed, ServeConfig& config) {
     if (auto ok = check_members("join", text, config, -1); !ok) return ok;
   } else {
     const std::string name = parsed.has("name") ? parsed.text("name") : "n1";
-    const HostPort own = any_address(listen->host) ? HostPort{"127.0.0.1", listen->port} : *listen;
+    const HostPort own = advertised ? *advertised : derived_address(*listen);
     config.members = {{.id = {},
                        .name = name,
                        .peer = {own.host, own.port == 0 ? 0 : own.port + 1},
                        .client_urls = {clients.text() + to_text(own)}}};
     if (!valid_name(name)) return invalid_name("name", name);
   }
-  Checked<const ConfiguredMember*> self = self_in_join(config, parsed, listen);
+  Checked<const ConfiguredMember*> self =
+      self_in_join(config, parsed, advertised ? advertised : listen);
   if (!self) return std::unexpected(self.error());
   config.name = (*self)->name;
   const HostPort own{(*self)->peer.host, (*self)->peer.port == 0 ? 0 : (*self)->peer.port - 1};
@@ -227,10 +252,16 @@ Checked<void> short_form(const Parsed& parsed, ServeConfig& config) {
   if (listen->port == 65535)
     return wrong(
         "--listen: port 65535 is too high, because peers use the next port; the maximum is 65534.");
-  if (listen->port != own.port) {
+  if (advertised && normal(*advertised) != normal(own)) {
+    return wrong("--advertise is " + to_text(*advertised) + ", but --join has " + config.name +
+                 " at " + to_text(own) + "; correct one of them. To join an existing cluster, " +
+                 "specify a new --name.");
+  }
+  if (!advertised && listen->port != own.port) {
     return wrong("--listen has port " + std::to_string(listen->port) + ", but --join has " +
                  config.name + " at " + to_text(own) + "; correct one of them.");
   }
+  config.has_join_list = parsed.has("join");
   config.usual_peer_tls = has_certificate(parsed, kPeerPort);
   config.listen_client = {{*listen, clients.tls}};
   config.listen_peer = {
@@ -396,6 +427,9 @@ Checked<void> check_url_lists(const ServeConfig& config) {
 Checked<void> read_listeners(const Parsed& parsed, ServeConfig& config) {
   for (const std::string_view port : {kClientPort, kPeerPort}) {
     if (auto ok = check_tls_flags(parsed, port); !ok) return ok;
+  }
+  if (parsed.has("advertise") && !parsed.has("listen")) {
+    return wrong("--advertise requires --listen, such as --listen=0.0.0.0.");
   }
   const bool is_short = parsed.has("listen") || parsed.has("join");
   if (auto ok = is_short ? short_form(parsed, config) : long_form(parsed, config); !ok) return ok;

@@ -25,6 +25,9 @@ constexpr Option kOptions[] = {
      "conflict resolution (AP); counter allows only counters", "keyspace switch-mode"},
     {"listen", kText, "HOST[:PORT]", "", "",
      "client address (default port: 2379); peers use the next port", "serve"},
+    {"advertise", kText, "HOST[:PORT]", "", "",
+     "client address that other hosts use, if it differs from --listen; peers use the next port",
+     "serve"},
     {"join", kText, "[NAME=]HOST[:PORT],...", "", "",
      "client addresses of all initial members, identical on every node, or of an existing cluster "
      "to join",

@@ -56,6 +56,7 @@ struct ServeConfig {
   bool joins = false;
   std::vector<HostPort> join_through;
   bool authenticates_peers = false;
+  bool has_join_list = false;  // --join was given
   std::string list_text;  // n1=127.0.0.1:2380,... sorted: equal on nodes that agree
   Micros heartbeat_interval = kHeartbeatInterval;
   Micros election_timeout = kElectionTimeout;

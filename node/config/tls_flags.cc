@@ -157,6 +157,8 @@ Checked<std::shared_ptr<net::TlsContext>> port_tls(const Parsed& parsed, std::st
     options.listener_protocols = {"http/1.1"};
   } else {
     options.protocols = {"http/1.1", "h2"};
+    // A node calls only the client ports of members.
+    options.server_authority = file(parsed, PortFlags(kPeerPort).authority);
   }
   return loaded(std::move(options));
 }

@@ -227,6 +227,12 @@ Sequencing ClientService::submit(Request&& request, Answer answer) {
   if (change != nullptr || traits_of(request.body).scope == traits::kNode) {
     answer = with_server_details(request.epoch, std::move(answer));
   }
+  if (monitor_.problems().explains_refusals()) {
+    answer = [this, answer = std::move(answer)](Reply&& reply) mutable {
+      monitor_.problems().explain(reply);
+      answer(std::move(reply));
+    };
+  }
   ensure_turn();
   return machine_.submit(std::move(request), std::move(answer), &metrics_);
 }

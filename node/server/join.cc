@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <chrono>
+#include <set>
 #include <thread>
 
 #include "core/storage/base_walk.h"
@@ -143,18 +144,6 @@ std::optional<std::string> join_denied(const Reply& reply, const AuthenticateReq
          "members add first.";
 }
 
-// The certificate of a member's client port may be signed by the CA of either port.
-std::vector<std::shared_ptr<net::TlsContext>> join_trusts(const ServeConfig& config) {
-  std::vector<std::shared_ptr<net::TlsContext>> trusts{config.client_tls};
-  if (!config.client_tls || !config.peer_tls) return trusts;
-  net::TlsOptions options = config.client_tls->options();
-  const net::TlsFile& peer_ca = config.peer_tls->options().authority;
-  if (peer_ca.path.empty() || peer_ca.path == options.authority.path) return trusts;
-  options.authority = peer_ca;
-  if (const auto loaded = net::TlsContext::load(std::move(options))) trusts.push_back(*loaded);
-  return trusts;
-}
-
 // An earlier start, an earlier attempt or the operator may have added this node already.
 ApiAnswer list_or_add(ApiClient& client, const Endpoint& at, const ServeConfig& config,
                       const StartQuestion& question) {
@@ -173,25 +162,24 @@ ApiAnswer list_or_add(ApiClient& client, const Endpoint& at, const ServeConfig& 
 
 StartAnswer ask_client_ports(const ServeConfig& config, const StartQuestion& question,
                              const AuthenticateRequest& login) {
-  const auto trusts = join_trusts(config);
+  ApiClient client(kAskPatience, config.client_tls);
+  std::set<HostPort> logged;
   std::string why = "no response";
   const Micros until = net::Loop::clock().monotonic + kPatience;
   do {
     for (const HostPort& address : config.join_through) {
       const Endpoint at{address, config.client_tls != nullptr};
-      ApiAnswer answer;
-      for (const auto& trust : trusts) {
-        ApiClient client(kAskPatience, trust);
-        if (auto wrong = log_in_to_join(client, at, login)) return std::unexpected(*wrong);
-        answer = list_or_add(client, at, config, question);
-        if (answer.failure != ApiAnswer::Failure::kTls) break;
-      }
+      if (auto wrong = log_in_to_join(client, at, login)) return std::unexpected(*wrong);
+      const ApiAnswer answer = list_or_add(client, at, config, question);
       const Reply& reply = answer.reply;
       if (auto denied = join_denied(reply, login)) return std::unexpected(*denied);
       auto members = members_of(answer);
       if (!members) {
         const bool has_reply = answer.failure == ApiAnswer::Failure::kNone;
         why = to_text(at) + ": " + (has_reply ? reply.detail : answer.why);
+        if (logged.insert(address).second) {
+          trace(Level::kWarn, "join_failed", "cannot join through " + why);
+        }
       } else if (!question.cluster || reply.header.cluster == question.cluster) {
         return ClusterAnswer{reply.header.cluster, *std::move(members), reply.mode,
                              reply.epoch > Epoch{1}};

@@ -56,6 +56,7 @@ void Monitor::track_outage() {
 
 void Monitor::observe() {
   health_.observe(node_.machine);
+  problems_.observe(node_.config, node_.machine, *node_.peers.transport());
   const std::vector<StoreStatus> all = node_.stores.statuses();
   const auto full = std::ranges::find_if(
       all, [](const StoreStatus& store) { return !store.space_problem.empty(); });
@@ -68,6 +69,12 @@ void Monitor::observe() {
           "the disk is nearly full; refusing writes until space is freed, still serving reads",
           {{"data", full->path}, {"why", full->space_problem}});
   }
+}
+
+net::Health Monitor::health(bool for_status) const {
+  net::Health found = health_.assess(node_.machine, node_.stores.statuses());
+  problems_.explain(found, for_status);
+  return found;
 }
 
 void Monitor::complete_status(StatusResult& status, Epoch keyspace) const {
@@ -85,7 +92,8 @@ void Monitor::complete_status(StatusResult& status, Epoch keyspace) const {
     std::ranges::move(health_.problems(node_.machine, node_.stores.statuses()),
                       std::back_inserter(status.errors));
   }
-  const net::Health now_health = health();
+  problems_.explain(status);
+  const net::Health now_health = health(true);
   status.lifecycle.ready = now_health.ready;
   status.lifecycle.unready.clear();
   for (const net::HealthCheck& check : now_health.checks) {

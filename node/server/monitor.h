@@ -15,6 +15,7 @@
 #include "node/server/health_monitor.h"
 #include "node/server/loop_stalls.h"
 #include "node/server/peer_bridge.h"
+#include "node/server/problem_monitor.h"
 #include "node/server/request_metrics.h"
 
 namespace capstan::node {
@@ -36,10 +37,11 @@ class Monitor {
 
   // Call this after each tick of the machine. It tracks outages and leader changes.
   void tick();
-  // Call this periodically. It checks the clocks, the keyspaces and the disk space.
+  // Call this periodically. It checks the clocks, the links, the keyspaces and the disk space.
   void observe();
 
-  net::Health health() const { return health_.assess(node_.machine, node_.stores.statuses()); }
+  net::Health health(bool for_status = false) const;
+  const ProblemMonitor& problems() const { return problems_; }
   // Completes the status of one keyspace, or of the whole node if `keyspace` is 0.
   void complete_status(StatusResult& status, Epoch keyspace) const;
   std::string metrics_text(const net::DoorCounts& clients, std::size_t clients_max) const;
@@ -57,6 +59,7 @@ class Monitor {
   Sources node_;
   Now started_;
   HealthMonitor health_;
+  ProblemMonitor problems_;
   LoopStalls stalls_;
   std::optional<Outage> outage_;
   Micros past_outages_ = 0;  // their total duration

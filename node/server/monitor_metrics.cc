@@ -96,6 +96,20 @@ void client_metrics(MetricsWriter& out, const net::DoorCounts& clients, std::siz
   }
 }
 
+void problem_metrics(MetricsWriter& out, const ProblemMonitor& monitor) {
+  for (std::size_t i = 0; i < kProblemCauseNames.size(); ++i) {
+    const auto cause = static_cast<ProblemCause>(i);
+    out.gauge("capstan_problems", "Problems that capstan status explains.",
+              std::ranges::count(monitor.problems(), cause, &Diagnosis::cause),
+              metric_label("cause", kProblemCauseNames[i]));
+  }
+  for (const net::CertificateExpiry& expiry : monitor.certificates()) {
+    out.gauge("capstan_certificate_expiry_timestamp_seconds",
+              "Unix time at which the first certificate in the flag's file expires.",
+              seconds(expiry.wall), metric_label("flag", expiry.flag));
+  }
+}
+
 // A member has no name until it starts, and a replacement can have the name of its predecessor.
 void make_peer_labels_unique(std::vector<PeerStatus>& peers) {
   std::set<std::string> taken;
@@ -437,6 +451,7 @@ std::string Monitor::metrics_text(const net::DoorCounts& clients, std::size_t cl
   client_metrics(out, clients, clients_max, config.max_client_memory);
   grpc_metrics(out, clients);
   stalls_.write(out);
+  problem_metrics(out, problems_);
   out.gauge("capstan_memory_target_bytes", "Memory target of the node in bytes.",
             node_.stores.memory().target);
   process_metrics(out, started_);

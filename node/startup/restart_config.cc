@@ -42,7 +42,7 @@ std::expected<ServeConfig, UsageError> restart_config(const Parsed& parsed) {
     config = std::move(without);
   }
   config->peer_address_given = flags.has("initial-cluster") || flags.has("join") ||
-                               flags.has("initial-advertise-peer-urls") ||
+                               flags.has("initial-advertise-peer-urls") || flags.has("advertise") ||
                                (flags.has("listen") && !any_address(config->listen_peer[0].host));
   if (config->cluster != identity->cluster) {
     for (const std::string& note : config->size_notes) std::erase(config->notes, note);

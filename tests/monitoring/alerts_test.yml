@@ -163,3 +163,64 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, instance: n1, reason: overloaded}
             exp_annotations: {summary: "n1 keeps refusing writes: overloaded"}
+  - interval: 1m
+    input_series:
+      - {series: 'up{job="orders",instance="n1"}', values: '1 1 0x20'}
+      - {series: 'capstan_build_info{job="orders",instance="n1"}', values: '1 1 stale'}
+      - {series: 'capstan_build_info{job="vanished",instance="n2"}', values: '1 1 stale'}
+      - {series: 'capstan_build_info{job="alive",instance="n3"}', values: '1x22'}
+      - {series: 'up{job="capstan-ap",instance="n4"}', values: '0x22'}
+      - {series: 'up{job="postgres",instance="n1"}', values: '0x22'}
+      - {series: 'capstan_problems{instance="n3",cause="majority_lost"}', values: '0 0 1x20'}
+      - {series: 'capstan_problems{instance="n3",cause="peer_silent"}', values: '0 0 1x20'}
+      # 30 days and 3 days, each plus 10 minutes
+      - series: 'capstan_certificate_expiry_timestamp_seconds{instance="n1",flag="--cert-file"}'
+        values: '2592600x22'
+      - series: 'capstan_certificate_expiry_timestamp_seconds{instance="n2",flag="--cert-file"}'
+        values: '259800x22'
+    alert_rule_test:
+      - {eval_time: 1m, alertname: CapstanClusterDown}
+      - {eval_time: 1m, alertname: CapstanMajorityLost}
+      - {eval_time: 6m, alertname: CapstanPeerProblem}
+      - {eval_time: 9m, alertname: CapstanCertificateExpiryImminent}
+      - eval_time: 20m
+        alertname: CapstanDown
+        exp_alerts:
+          - exp_labels: {severity: critical, job: orders, instance: n1}
+            exp_annotations: {summary: "n1 is down"}
+          - exp_labels: {severity: critical, job: capstan-ap, instance: n4}
+            exp_annotations: {summary: "n4 is down"}
+      - eval_time: 3m
+        alertname: CapstanClusterDown
+        exp_alerts:
+          - exp_labels: {severity: critical, job: orders}
+            exp_annotations: {summary: "No node of orders responds"}
+          - exp_labels: {severity: critical, job: vanished}
+            exp_annotations: {summary: "No node of vanished responds"}
+      - eval_time: 3m
+        alertname: CapstanMajorityLost
+        exp_alerts:
+          - exp_labels: {severity: critical, instance: n3, cause: majority_lost}
+            exp_annotations: {summary: "n3: the Raft log has lost its majority; run capstan status"}
+      - eval_time: 8m
+        alertname: CapstanPeerProblem
+        exp_alerts:
+          - exp_labels: {severity: warning, instance: n3, cause: peer_silent}
+            exp_annotations: {summary: "n3: peer_silent; run capstan status"}
+      - eval_time: 9m
+        alertname: CapstanCertificateExpiring
+        exp_alerts:
+          - exp_labels: {severity: warning, instance: n2, flag: --cert-file}
+            exp_annotations: {summary: "n2: --cert-file expires within 30 days; replace the file"}
+      - eval_time: 11m
+        alertname: CapstanCertificateExpiring
+        exp_alerts:
+          - exp_labels: {severity: warning, instance: n1, flag: --cert-file}
+            exp_annotations: {summary: "n1: --cert-file expires within 30 days; replace the file"}
+          - exp_labels: {severity: warning, instance: n2, flag: --cert-file}
+            exp_annotations: {summary: "n2: --cert-file expires within 30 days; replace the file"}
+      - eval_time: 11m
+        alertname: CapstanCertificateExpiryImminent
+        exp_alerts:
+          - exp_labels: {severity: critical, instance: n2, flag: --cert-file}
+            exp_annotations: {summary: "n2: --cert-file has expired or expires within 3 days"}

@@ -24,6 +24,7 @@ check() { # name, command...
 }
 
 check 'the rules are rules' "$promtool" check rules "$here/docs/monitoring/alerts.yml"
+check 'the scrape configuration is valid' "$promtool" check config "$here/docs/monitoring/prometheus.yml"
 sed "s#ALERTS#$here/docs/monitoring/alerts.yml#" "$here/tests/monitoring/alerts_test.yml" >"$dir/test.yml"
 check 'they fire when they should' "$promtool" test rules "$dir/test.yml"
 

@@ -52,6 +52,24 @@ TEST_CASE("serve: in the short form members are n1, n2, ... and the peer port is
   CHECK(config.self == config.members[1].id);
 }
 
+TEST_CASE("serve: --advertise replaces --listen as the node's address") {
+  for (const std::string members : {"--name=n2", "--join=h1,h2:4000,h3"}) {
+    const auto config = configured({"--listen=0.0.0.0", "--advertise=h2:4000", members});
+    CHECK(config.name == "n2");
+    CHECK(config.advertise_client.at(0) == "http://h2:4000");
+    CHECK(config.list_text.contains("n2=h2:4001"));
+    CHECK(to_text(config.listen_peer.at(0)) == "0.0.0.0:2380");
+  }
+  CHECK(configured({"--listen=:3000", "--advertise=h"}).advertise_client.at(0) == "http://h:3000");
+  CHECK(config_error({"--advertise=h"}).starts_with("--advertise requires --listen"));
+  for (const std::string bad : {"", "0.0.0.0", "[::]", "h:0", "h:65535", "https://h", "h:x"}) {
+    CHECK(config_error({"--listen=0.0.0.0", "--advertise=" + bad}).starts_with("--advertise"));
+  }
+  for (const std::string list : {"--join=h1", "--join=h1,h2"}) {
+    CHECK(config_error({"--listen=0.0.0.0", "--advertise=h4", list}).contains("a new --name"));
+  }
+}
+
 TEST_CASE("serve: --name finds its address in --join, and a name in the list is a name") {
   const auto config =
       configured({"--name=b", "--join=a=127.0.0.1:1000,b=127.0.0.1:1002,c=127.0.0.1:1004"});
