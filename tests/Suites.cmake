@@ -248,7 +248,7 @@ foreach(script IN LISTS scripts)
   file(STRINGS ${script} samples REGEX "sample=|options\\.all")
   if(samples AND NOT name MATCHES ${covered})
     set(seconds 300)
-    if(name STREQUAL operations/search)
+    if(name MATCHES "/(mistakes|search)$")
       set(seconds 2000)
     endif()
     capstan_suite(${name}_all LABELS integration long SECONDS ${seconds} REALTIME ${realtime_slots}

@@ -20,13 +20,14 @@ class Authority:
         subprocess.run(["openssl", *command.split()], cwd=self.directory, check=True,
                        capture_output=True)
 
-    def issue(self, name, subject, hosts=f"IP:{HOST}", valid_in=-60):
+    def issue(self, name, subject, hosts=f"IP:{HOST}", valid_in=-60, lifetime=86400):
         """Returns a file with the certificate and its key."""
         names = f"-addext subjectAltName={hosts}" if hosts else ""
         self._openssl(f"req -newkey ed25519 -nodes -subj {subject} {names} -keyout key -out csr")
-        start = time.strftime("%Y%m%d%H%M%SZ", time.gmtime(time.time() + valid_in))
+        start, end = (time.strftime("%Y%m%d%H%M%SZ", time.gmtime(time.time() + seconds))
+                      for seconds in (valid_in, lifetime))
         self._openssl("ca -batch -notext -preserveDN -config ca.cnf -cert ca.pem -keyfile ca.key "
-                      f"-days 1 -startdate {start} -in csr -out issued")
+                      f"-startdate {start} -enddate {end} -in csr -out issued")
         issued = self.directory / "issued"
         issued.write_text(issued.read_text() + (self.directory / "key").read_text())
         return issued.rename(self.directory / f"{name}.pem")

@@ -153,6 +153,8 @@ class Page {
       .map((first) => [first[1], first.input]);
     const unit = readFileSync(join(here, '../../deploy/capstan.service'), 'utf8');
     this.files.push(['/usr/lib/systemd/system/capstan.service', unit]);
+    // A step may copy files to a machine before the first line is typed there.
+    for (const [text] of blocks) for (const [, name] of text.matchAll(/^(\w+)\$ /gm)) this.shell(name);
     const steps = /^(\w*\$|[ac]p>) (.*\n(?:> .*\n)*)((?:(?!\w*\$ |[ac]p> ).*\n)*)/gm;
     for (const [, kind, text] of blocks) {
       if (kind !== 'console') continue;

@@ -1,0 +1,149 @@
+"""The procedures of the guides work on separate hosts, also with TLS and authentication."""
+
+import re
+
+from cluster import MODES, case, main, wait_until
+from hosts import CONFIG, DATA, ROOT, Network, wait_for_text
+
+STEP = re.compile(r"^n(\d)\$ (.*\n(?:> .*\n)*)((?:(?!n\d\$ ).*\n)*)", re.M)
+# The guide shows the output of a CP cluster.
+AP_TEXTS = {
+    'mode = "cp"': 'mode = "ap"',
+    "--mode=cp": "--mode=ap",
+    r"cp  (\d) of \d voters, tolerates 1 failure": r"ap  \1 of \1 replicas respond",
+    r"ok n1:.*": "ok (local)…",
+    r"(?<=restored into try:).*": "…",
+    r"(?m)(?<=:2379)$": "…",  # the new member is still joining
+    r"removed n3;.*": "…n3…removed…",
+}
+
+
+def how_to(mode, addressing):
+    text = (ROOT / "docs/how-to.md").read_text()
+    for pattern, replacement in AP_TEXTS.items() if mode == "ap" else ():
+        text, count = re.subn(pattern, replacement, text)
+        assert count, pattern
+    if addressing == "names":
+        text = text.replace("IP:10.0.0.", "DNS:n").replace("10.0.0.", "n")
+    return text
+
+
+def output_pattern(shown):
+    """IDs and numbers may differ, except for counts of nodes. An ellipsis is any text."""
+    def translate(piece):
+        if "…" in piece[0]:
+            return ".*"
+        return " +" if piece[0].isspace() and "\n" not in piece[0] else (
+            "[0-9a-f]+" if piece["free"] else re.escape(piece[0]))
+    pieces = r"\s*…\s*| +|\d of \d (?!nodes)|n\d|(?P<free>[0-9a-f]{16}|\d+)|."
+    return f"(?s)^>{re.sub(pieces, translate, shown.rstrip())}$"
+
+
+def type_page(network, text):
+    config = re.search(r"```toml\n(.*?)```", text, re.S)[1]
+    for number in range(1, 6):
+        network[number].write(CONFIG, config)
+    for block in re.findall(r"```console\n(.*?)```", text, re.S):
+        for number, command, shown in STEP.findall(block):
+            host, script = network[int(number)], command.replace("\n> ", "\n")
+            wait_for_text(lambda: ">" + host.sh(script, check=False), output_pattern(shown))
+            if "systemctl stop" in command:
+                host.power_off()
+
+
+@case(MODES, ["addresses", "names"], sample=lambda _, addressing: addressing == "names")
+def the_how_to_guides_run_as_written(mode, addressing):
+    with Network(mode) as network:
+        type_page(network, how_to(mode, addressing))
+
+
+# The other guides describe their procedures in prose. Each returns the members afterwards.
+
+def replace_a_disk(_, n1, n2, n3):
+    n3.wipe()
+    n3.start()
+    return n1, n2, n3
+
+
+def replace_a_dead_node(network, n1, n2, n3):
+    n1.power_off()
+    n4 = network[4]
+    n4.start(n1.settings, name="n4", listen="n4", user="root:sesame")
+    wait_for_text(lambda: n2.capstan("members", n1, n2), "n4")
+    wait_until(lambda: n2.capstan("members remove n1 --confirm=n1", n1, n2))
+    return n2, n3, n4
+
+
+def replace_a_live_node(network, n1, n2, n3):
+    n4 = network[4]
+    n4.start(n1.settings, name="n4", listen="n4", user="root:sesame")
+    network.wait_healthy(n1, n2, n3, n4)
+    n1.capstan("members remove n3 --confirm=n3")
+    return n1, n2, n4
+
+
+def move_a_member(network, n1, n2, n3):
+    n3.stop()
+    n3.power_off()
+    network[4].sh("mv ../n3/var .")
+    network[4].start(n3.settings, join="n1=n1,n2=n2,n3=n4")
+    return n1, n2, network[4]
+
+
+def rotate_the_ca(network, *hosts):
+    def restart_in_turn():
+        for host in hosts:
+            host.sh("systemctl restart capstan")
+            network.wait_healthy(*hosts)
+
+    network.issue(hosts=[network[4]])
+    for step in ("cat ../ca.pem >>/etc/capstan/ca.pem", "cp ../node.pem ../node.key /etc/capstan",
+                 "cp ../ca.pem /etc/capstan"):
+        for host in hosts:
+            host.sh(step)
+        restart_in_turn()
+    return hosts
+
+
+def restore_a_backup(_, *hosts):
+    hosts[0].capstan("backup ../saved")
+    for host in hosts:
+        host.wipe()
+    for host in hosts:
+        host.sh(f"capstan restore-backup ../saved --config={CONFIG}")
+        host.start()
+    return hosts
+
+
+def recover_from_one_directory(network, n1, n2, n3):
+    n2.wipe()
+    n3.wipe()
+    n1.stop()
+    n1.sh(f"mv {DATA} old && "
+          f"capstan restore-backup --from-data-dir=old --config={CONFIG} --join=n1=n1")
+    n1.start(join="n1=n1", listen="0.0.0.0")
+    members = [n1]
+    for host in (n2, n3):
+        network.wait_healthy(*members)
+        host.start(join="n1=n1", listen=host.name, user="root:sesame")
+        members.append(host)
+    return members
+
+
+@case(MODES, [replace_a_disk, replace_a_dead_node, replace_a_live_node, move_a_member,
+              rotate_the_ca, restore_a_backup, recover_from_one_directory],
+      sample=lambda mode, procedure: mode == "cp" and procedure is recover_from_one_directory)
+def a_secure_cluster_keeps_its_data(mode, procedure):
+    with Network(mode) as network:
+        network.enable_tls()
+        hosts = network.found(by_name=True)
+        wait_until(lambda: hosts[0].capstan("put k v"))
+        network.enable_auth(*hosts)
+        members = procedure(network, *hosts)
+        network.wait_healthy(*members)
+        for host in members:
+            wait_for_text(lambda: host.capstan("get k --user=root:sesame"), "(?m)^v$")
+            assert "refused" in network[5].capstan("get k", host, check=False)
+
+
+main(jobs=2)
