@@ -93,21 +93,24 @@ std::expected<WorkloadReport, RunFailure> record_deployments(const CompareSettin
                                                              std::FILE* story,
                                                              OutputFiles* histories) {
   WorkloadReport report{*experiment.workload, experiment.plan, machine_text(experiment.plan)};
+  const RunOptions options{.deployed = settings.deployed,
+                           .reads_final_state = histories != nullptr};
   for (const Deployment& deployment : settings.deployments) {
     if (story != nullptr) print(story, "running    " + deployment.label() + '\n');
     WorkloadFigures& column = report.columns.emplace_back();
     PlanOptions plan = report.plan;
     for (std::uint32_t i = 0; i < (settings.sweep ? 1 : settings.seeds); ++i, ++plan.seed) {
-      auto runs = run_workload(report.workload, plan, {deployment}, {settings.deployed});
+      auto runs = run_workload(report.workload, plan, {deployment}, options);
       if (!runs && !runs.error().interrupted)
         runs.error().message.insert(0, deployment.label() + ": ");
       if (!runs) return std::unexpected(runs.error());
-      const WorkloadRun& run = runs->front();
+      WorkloadRun& run = runs->front();
       column.add(report.workload, plan, run);
       if (histories == nullptr) continue;
       const std::string infix =
           '.' + deployment.key() + (i == 0 ? "" : ".seed" + std::to_string(plan.seed));
       histories->emplace(infix + ".operations.jsonl", operations_jsonl(run));
+      add_last_reads(run.history, run.final_reads);
       histories->emplace(infix + ".jsonl",
                          to_jsonl(run.history, to_text(deployment.recorded_level())));
     }

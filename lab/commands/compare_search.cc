@@ -31,8 +31,10 @@ std::optional<RunFailure> search_column(const WorkloadReport& report, WorkloadFi
     return found.error();
   }
   if (found->counterexample &&
-      found->counterexample->result.kind == TrialRecord::Kind::kUnsupported)
+      found->counterexample->result.kind == TrialRecord::Kind::kUnsupported) {
     column.unsupported = found->counterexample->result.message;
+    column.refused_commands = found->counterexample->result.refused_commands;
+  }
   column.lost_is_lower_bound |=
       !report.workload.script.empty() && found->coverage.has_uncounted_writes;
   if (!column.search || found->counterexample || found->is_complete)

@@ -40,7 +40,7 @@ class ClientProxy::Relay {
     void on_drained() override { relay.pump(); }
     void on_bytes(ByteView bytes) override {
       input += bytes;
-      if (this == &relay.client_) relay.proxy_.on_message_();
+      if (this == &relay.client_) relay.proxy_.on_message_(bytes);
       relay.pump();
     }
     void on_close(net::CloseReason, const std::string&) override {
@@ -62,7 +62,7 @@ class ClientProxy::Relay {
   End client_{*this}, node_{*this};
 };
 
-ClientProxy::ClientProxy(net::Loop& loop, Route route, std::function<void()> on_message)
+ClientProxy::ClientProxy(net::Loop& loop, Route route, std::function<void(ByteView)> on_message)
     : loop_(loop), route_(std::move(route)), on_message_(std::move(on_message)) {}
 
 ClientProxy::~ClientProxy() = default;

@@ -21,7 +21,7 @@ class ClientProxy {
   using Route = std::function<std::uint16_t(std::uint64_t connection)>;
 
   // `on_message` precedes the delivery of each read from a client. It may call hold().
-  ClientProxy(net::Loop& loop, Route route, std::function<void()> on_message);
+  ClientProxy(net::Loop& loop, Route route, std::function<void(ByteView)> on_message);
   ~ClientProxy();
 
   // Port 0 takes any free one. A fixed port also serves ::1, for clients of "localhost".
@@ -39,7 +39,7 @@ class ClientProxy {
 
   net::Loop& loop_;
   Route route_;
-  std::function<void()> on_message_;
+  std::function<void(ByteView)> on_message_;
   std::vector<std::unique_ptr<net::TcpListener>> listeners_;
   std::map<std::uint64_t, std::unique_ptr<Relay>> relays_;
   std::uint64_t accepted_ = 0;

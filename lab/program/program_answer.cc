@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "lab/report/formatted.h"
+#include "lab/report/workload_search.h"
 
 namespace capstan::lab {
 namespace {
@@ -18,16 +19,13 @@ std::string condition_phrase(const TrialFigures& figures) {
 }
 
 std::string rejection_text(const TrialFigures& figures) {
-  std::string text = figures.run.record.deployment.label();
-  if (figures.result == TrialResult::kRefused) {
-    text += " refuses a command.";
-  } else {
-    text += ": " + std::string(kTrialResults[std::to_underlying(figures.result)]) + ' ' +
-            condition_phrase(figures) + '.';
-  }
-  if (figures.keys.empty())
-    return text + " The recorded requests show no cause; see the program's output.";
-  return text + " Example, key " + figures.keys[0].key + ": " + figures.keys[0].example + '.';
+  const std::string text = figures.result == TrialResult::kRefused
+                               ? "refuses a command"
+                               : std::string(kTrialResults[std::to_underlying(figures.result)]) +
+                                     ' ' + condition_phrase(figures);
+  if (figures.keys.empty()) return text + "; only the program's output shows the cause";
+  const KeyAnomalies& key = figures.keys.front();
+  return text + ": " + key.example + (key.key == kNoKey ? "" : " (key " + key.key + ')');
 }
 
 std::string no_choice_text(const ProgramComparison& comparison) {
@@ -100,51 +98,52 @@ std::vector<std::string> choice_warnings(const ProgramLevel& level) {
   return warnings;
 }
 
-std::string tested_text(const ProgramComparison& comparison) {
+std::vector<std::vector<std::string>> program_coverage(const ProgramComparison& comparison) {
   const TrialFigures& healthy = comparison.baseline();
   const ProgramOptions& options = comparison.options;
-  std::string text = "The healthy run sent " + counted_noun(healthy.requests, "request") + " on " +
+  const std::vector<std::string> traffic{
+      "Traffic", "The healthy run sent " + counted_noun(healthy.requests, "request") + " on " +
                      counted_noun(healthy.run.connections, "connection") + ", reached " +
                      part_of(healthy.nodes.size(), options.plan.nodes) + " nodes and shared " +
-                     counted_noun(healthy.shared_keys, "key") + " between them.";
-  if (!comparison.choice) return text;
-  text += " With lag, a round trip took " + duration_text(options.rtt) + " to " +
-          node_name(kAffectedNode) +
-          " and a tenth of that elsewhere (--rtt). A partition isolated " +
-          node_name(kAffectedNode) + " for up to " + duration_text(options.partition) +
-          " (--program-partition). The runs had no crash, lost disk or clock offset, and only the "
-          "races that the program produces.";
-  const Deployment& chosen = comparison.levels[*comparison.choice].deployment;
-  if (!waits_for_peers(chosen.consistency().read))
-    text += " At " + chosen.label() + ", a read can be stale.";
-  if (chosen.mode() == Mode::kAp) text += " AP mode does not order concurrent writes.";
-  if (!waits_for_peers(chosen.consistency().write))
-    text += " A lost disk can lose acknowledged writes.";
-  return text;
+                     counted_noun(healthy.shared_keys, "key") + " between them."};
+  if (!comparison.choice) return {traffic};
+  const std::string node = node_name(kAffectedNode);
+  return {traffic,
+          {"Lag", "A round trip took " + duration_text(options.rtt) + " to " + node +
+                      " and a tenth of that elsewhere (--rtt)."},
+          {"Partition", node + " was isolated for up to " + duration_text(options.partition) +
+                            " (--program-partition)."},
+          {"Not tested",
+           "The runs had no crash, lost disk or clock offset, and only the races that the program "
+           "produces."},
+          {"Not guaranteed", missing_guarantees(comparison.levels[*comparison.choice].deployment)}};
 }
 
 }  // namespace
 
-ProgramAnswer program_answer(const ProgramComparison& comparison) {
-  ProgramAnswer answer{.tested = tested_text(comparison)};
-  if (!comparison.choice) {
-    answer.text = no_choice_text(comparison);
-    return answer;
-  }
-  const ProgramLevel& chosen = comparison.levels[*comparison.choice];
-  answer.text = choice_text(comparison, chosen);
-  answer.commands = {"capstan serve " + chosen.deployment.flags()};
-  answer.warnings = choice_warnings(chosen);
-  for (const ProgramLevel& level : comparison.levels) {
-    if (const TrialFigures* failed = level.counterexample())
-      answer.reasons.push_back(rejection_text(*failed));
-    if (level.shares_failure_of) {
-      answer.reasons.push_back(level.deployment.label() + " allows the stale reads that broke " +
-                               level.shares_failure_of->label() +
-                               ". An outage ended its own runs first.");
-    }
-  }
-  return answer;
+AnswerLayout program_answer(const ProgramComparison& comparison) {
+  const ProgramLevel& level = comparison.levels[comparison.choice.value_or(0)];
+  AnswerLayout layout{
+      .answer = comparison.choice ? choice_text(comparison, level) : no_choice_text(comparison),
+      .tested_level = level.deployment.label(),
+      .tested = program_coverage(comparison)};
+  if (!comparison.choice) return layout;
+  layout.commands = {"capstan serve " + level.deployment.flags()};
+  layout.warnings = choice_warnings(level);
+  return layout;
+}
+
+std::string level_note(const ProgramLevel& level) {
+  if (const TrialFigures* failed = level.counterexample()) return rejection_text(*failed);
+  if (level.shares_failure_of)
+    return "allows the stale reads that broke " + level.shares_failure_of->label() +
+           "; an outage ended its own runs first";
+  const auto passed = static_cast<std::uint64_t>(
+      std::ranges::count(level.runs, TrialResult::kPassed, &TrialFigures::result));
+  return "passed " + part_of(passed, level.runs.size()) + " runs" +
+         (passed < level.runs.size() ? "; unavailable in the others" : "") +
+         (level.has_evidence() || level.deployment.level == ComparedLevel::kCp ? ""
+                                                                               : "; no evidence");
 }
 
 std::string trial_title(const TrialFigures& figures) {

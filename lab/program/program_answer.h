@@ -4,20 +4,16 @@
 #pragma once
 
 #include <string>
-#include <vector>
 
 #include "lab/program/program_comparison.h"
+#include "lab/report/workload_layout.h"
 
 namespace capstan::lab {
 
-struct ProgramAnswer {
-  std::string text = {};
-  std::vector<std::string> commands = {};  // that deploy the choice
-  std::vector<std::string> reasons = {};   // one for each level that was ruled out
-  std::vector<std::string> warnings = {};
-  std::string tested = {};  // the faults, and the limits of the answer
-};
-ProgramAnswer program_answer(const ProgramComparison& comparison);
+// Sets the answer, the warnings, the commands and what was tested.
+AnswerLayout program_answer(const ProgramComparison& comparison);
+// Why the level is ruled out, or how its runs ended.
+std::string level_note(const ProgramLevel& level);
 
 // "AP local, lag, placement 2: wrong result, exit code 1 after 0.4 s"
 std::string trial_title(const TrialFigures& figures);

@@ -10,6 +10,7 @@
 #include "lab/program/program_answer.h"
 #include "lab/report/figure_table.h"
 #include "lab/report/formatted.h"
+#include "lab/report/workload_search.h"
 #include "lab/run/child_process.h"
 #include "node/config/terminal.h"
 
@@ -26,11 +27,12 @@ std::string level_word(const ProgramLevel& level) {
   return level.runs.empty() ? "not run" : level.has_evidence() ? "passed" : "no evidence";
 }
 
-// Only the first placement runs at every level. A run that failed may have ended early.
-const TrialFigures* measured_run(const ProgramLevel& level) {
+// Only the first placement runs at every level. Returns -1 if there is no such run.
+Micros latency_with_lag(const ProgramLevel& level) {
   const auto first = std::ranges::find_if(
       level.runs, [](const TrialFigures& one) { return one.trial.condition == Condition::kLag; });
-  return first == level.runs.end() || first->result != TrialResult::kPassed ? nullptr : &*first;
+  return first == level.runs.end() || first->result == TrialResult::kRefused ? -1
+                                                                             : first->mean_latency;
 }
 
 ReportTable program_results(const ProgramComparison& comparison) {
@@ -67,10 +69,8 @@ ReportTable program_totals(const ProgramComparison& comparison) {
                        sum([i](const auto& one) { return one.total.counts[i]; }));
   }
   table.heading("With lag");
-  table.row("mean latency", [](const ProgramLevel& level) {
-    const TrialFigures* measured = measured_run(level);
-    return duration_text(measured == nullptr ? -1 : measured->mean_latency);
-  });
+  table.row("mean latency",
+            [](const ProgramLevel& level) { return duration_text(latency_with_lag(level)); });
   return table.table();
 }
 
@@ -99,16 +99,47 @@ std::string output_tail(const TrialFigures& figures, std::size_t lines) {
   return (from > 0 ? "...\n" : "") + escape_controls(text.substr(from), "\n\t");
 }
 
-std::string trial_html(const TrialFigures& figures, bool is_open) {
-  std::string html = std::string(is_open ? "<details open>" : "<details>") + "<summary>" +
-                     escaped(trial_title(figures)) + "</summary>";
+std::string trial_html(const TrialFigures& figures) {
+  std::string html;
   if (!figures.keys.empty()) html += report_table(key_table(figures, 20));
   for (const KeyAnomalies& key : figures.keys | std::views::take(3))
     html += report_note(key.key + ": " + key.example + '.');
-  const std::string output = output_tail(figures, is_open ? 12 : 30);
+  const std::string output = output_tail(figures, 20);
   html += output.empty() ? report_note("The program printed nothing.")
                          : "<pre class=\"card\">" + escaped(output) + "</pre>";
-  return html + "</details>\n";
+  return html;
+}
+
+std::string failure_text(const TrialFigures& figures, std::size_t lines) {
+  std::string text = trial_title(figures) + '\n';
+  if (!figures.keys.empty()) text += plain_table(key_table(figures, 5));
+  const std::string output = output_tail(figures, lines);
+  for (const auto line : std::views::split(output, '\n'))
+    text += "  | " + std::string(line.begin(), line.end()) + '\n';
+  return text;
+}
+
+AnswerLayout program_layout(const ProgramComparison& comparison) {
+  using enum AnswerLayout::Level::State;
+  const auto& [options, levels, choice] = comparison;
+  AnswerLayout layout = program_answer(comparison);
+  layout.chart_caption =
+      "A bar shows the mean latency of a request with replication lag. A run that failed may have "
+      "ended early.";
+  if (choice) layout.coverage = program_results(comparison);
+  for (std::size_t i = levels.size(); i-- > 0;) {
+    const ProgramLevel& level = levels[i];
+    if (const TrialFigures* failed = level.counterexample())
+      layout.counterexamples.push_back(
+          {trial_title(*failed), trial_html(*failed), failure_text(*failed, choice ? 5 : 30)});
+    if (!choice) continue;
+    layout.levels.push_back({level.deployment.label(),
+                             i == choice            ? kAnswer
+                             : level.is_ruled_out() ? kUnsafe
+                                                    : kIntact,
+                             in_millis(latency_with_lag(level)), level_note(level), i > choice});
+  }
+  return layout;
 }
 
 std::string json_word(std::string_view words) {
@@ -154,60 +185,32 @@ nlohmann::ordered_json trial_json(const TrialFigures& figures) {
 }  // namespace
 
 std::string program_text(const ProgramComparison& comparison) {
-  const ProgramAnswer answer = program_answer(comparison);
-  std::string text = plain_paragraph(answer.text) + '\n';
-  for (const std::string& command : answer.commands) text += "  " + command + "\n\n";
-  for (const std::string& line : answer.warnings)
-    text += plain_paragraph("Warning: " + line) + '\n';
-  if (comparison.choice) text += plain_table(program_results(comparison)) + '\n';
-  for (const std::string& line : answer.reasons) text += plain_paragraph(line);
-  if (!answer.reasons.empty()) text += '\n';
-  for (const ProgramLevel& level : comparison.levels) {
-    const TrialFigures* failed = level.counterexample();
-    if (failed == nullptr) continue;
-    text += trial_title(*failed) + '\n';
-    if (!failed->keys.empty()) text += plain_table(key_table(*failed, 5));
-    const std::string output = output_tail(*failed, comparison.choice ? 5 : 30);
-    for (const auto line : std::views::split(output, '\n'))
-      text += "  | " + std::string(line.begin(), line.end()) + '\n';
-    text += '\n';
-  }
-  if (comparison.choice) text += plain_table(program_totals(comparison)) + '\n';
-  return text + plain_paragraph(answer.tested);
+  return answer_text(program_layout(comparison)) +
+         (comparison.choice ? plain_table(program_totals(comparison)) : "");
 }
 
 std::string program_html(const ProgramComparison& comparison) {
-  const ProgramAnswer answer = program_answer(comparison);
-  ReportPage page{
+  std::string others;
+  for (const ProgramLevel& level : comparison.levels) {
+    for (const TrialFigures& one : level.runs) {
+      if (&one != level.counterexample())
+        others += folded_html(trial_title(one), trial_html(one), false);
+    }
+  }
+  const ReportPage page{
       .title = "CP and AP: your program",
       .subtitle =
           escape_controls(node::separated_by(" ", comparison.options.command).substr(0, 200)),
-      .verdict = answer.text,
       .failed = comparison.verdict() != Verdict::kYes,
-      .warnings = answer.warnings,
-      .command = comparison.options.plan.command,
-      .footer = "Capstan " + std::string(node::kVersion) + ", " + machine_description()};
-  for (const std::string& command : answer.commands)
-    page.lead_html += "<pre class=\"card\">" + escaped(command) + "</pre>\n";
-  if (comparison.choice) page.lead_html += report_table(program_results(comparison));
-  for (const std::string& line : answer.reasons) page.lead_html += report_paragraph(line);
-  std::string failures, others;
-  for (const ProgramLevel& level : comparison.levels) {
-    for (const TrialFigures& one : level.runs) {
-      const bool rules_out = &one == level.counterexample();
-      (rules_out ? failures : others) += trial_html(one, rules_out);
-    }
-  }
-  page.sections = {{"Failures", failures},
-                   {"Outcomes", comparison.choice ? report_table(program_totals(comparison)) : ""},
-                   {"Other runs", others},
-                   {"Coverage", report_paragraph(answer.tested)}};
-  return report_page(page);
+      .sections = {{"Outcomes", comparison.choice ? report_table(program_totals(comparison)) : ""},
+                   {"Other runs", others}},
+      .command = comparison.options.plan.command};
+  return answer_page(program_layout(comparison), page, machine_description());
 }
 
 std::string program_json(const ProgramComparison& comparison) {
   using Json = nlohmann::ordered_json;
-  const ProgramAnswer answer = program_answer(comparison);
+  const AnswerLayout answer = program_answer(comparison);
   const auto& [options, levels, choice] = comparison;
   Json json{{"v", 1},
             {"kind", "program"},
@@ -223,16 +226,19 @@ std::string program_json(const ProgramComparison& comparison) {
               {"timeout_us", options.timeout}}},
             {"decision",
              {{"column", choice ? Json(levels[*choice].deployment.key()) : Json()},
-              {"text", answer.text},
+              {"text", answer.answer},
               {"commands", answer.commands},
-              {"reasons", answer.reasons},
+              {"rejected", Json::array()},
               {"warnings", answer.warnings},
-              {"tested", answer.tested}}}};
+              {"not_guaranteed", choice ? missing_guarantees(levels[*choice].deployment) : ""}}}};
   for (const ProgramLevel& level : levels) {
     Json column{{"level", to_text(level.deployment.level)},
                 {"result", json_word(level_word(level))},
                 {"runs", Json::array()}};
     for (const TrialFigures& one : level.runs) column["runs"].push_back(trial_json(one));
+    if (level.is_ruled_out())
+      json["decision"]["rejected"].push_back(
+          {{"column", level.deployment.key()}, {"reason", level_note(level)}});
     json["columns"].push_back(level.deployment.key());
     json[level.deployment.key()] = std::move(column);
   }

@@ -1,4 +1,4 @@
-// Shows a program's comparison with the page, the tables and the JSON layout of a workload report.
+// Fills the workload report (lab/report/workload_layout.h) with the runs of a program.
 //
 // Invariant: only the log contains the program's output unescaped.
 #pragma once

@@ -3,6 +3,7 @@
 #pragma once
 
 #include <cstdint>
+#include <map>
 #include <optional>
 #include <string>
 #include <string_view>
@@ -68,7 +69,8 @@ struct ProgramRun {
   std::optional<int> exit_code = {};  // nullopt: it timed out
   std::string output = {};
   std::uint64_t connections = 0, messages = 0;
-  Micros active = 0;  // from the first message to the last
+  std::map<std::string, std::uint64_t> refused_calls = {};  // see lab/program/service_calls.h
+  Micros active = 0;                                        // from the first message to the last
 };
 
 }  // namespace capstan::lab

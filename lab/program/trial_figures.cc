@@ -11,6 +11,7 @@
 #include "lab/check/positions.h"
 #include "lab/report/formatted.h"
 #include "lab/run/latency.h"
+#include "node/config/terminal.h"
 
 namespace capstan::lab {
 namespace {
@@ -20,7 +21,7 @@ std::string shown_bytes(std::string_view bytes, std::size_t most) {
 }
 
 std::string shown_key(const std::string& key) {
-  return key.empty() || key == std::string(1, '\0') ? "(no key)" : shown_bytes(key, 200);
+  return key.empty() || key == std::string(1, '\0') ? std::string(kNoKey) : shown_bytes(key, 200);
 }
 
 class AnomalyFinder {
@@ -29,6 +30,10 @@ class AnomalyFinder {
 
   void find(TrialFigures& figures) {
     for (const Operation& op : entries_) find_failure(op);
+    for (const auto& [path, count] : run_.refused_calls) {
+      for (std::uint64_t i = 0; i < count; ++i)
+        note(Anomaly::kRefused, "", 0, [&name = path] { return name + " requires CP mode"; });
+    }
     find_losses();
     find_stale_reads();
     if (run_.record.mode() == Mode::kAp) find_concurrent_writes();
@@ -63,6 +68,19 @@ class AnomalyFinder {
     return (command_in(op) == "list" ? "a key scan" : command_in(op)) + " at " + node_name(op.node);
   }
 
+  // A node refuses a transaction as a whole, so this names all of its commands.
+  std::string refused_request(const Operation& op) const {
+    std::set<std::string> commands;
+    for (const Operation& one :
+         std::ranges::equal_range(entries_, op.client, {}, &Operation::client))
+      commands.insert(command_in(one));
+    if (commands.contains("compare")) return "compare-and-set";
+    if (commands.size() > 1)
+      return "a transaction with " + node::listed({commands.begin(), commands.end()});
+    if (commands.contains("get")) return "a read with WATCH or a revision";
+    return commands.contains("set") ? "a conditional set" : "this use of " + command_in(op);
+  }
+
   bool has_stalled(const Operation& op) const {
     const Consistency levels = run_.record.deployment.consistency();
     if (op.node != kAffectedNode || run_.record.faults.empty() ||
@@ -77,14 +95,8 @@ class AnomalyFinder {
     // A transaction counts once per key.
     if (!op.acknowledged() && !failures_.emplace(op.client, op.key).second) return;
     if (op.reason == Reason::kNotInAp) {
-      note(Anomaly::kRefused, op.key, op.start, [&] {
-        const std::string& command = command_in(op);
-        return (command == "get"       ? "a read with WATCH or a revision"
-                : command == "compare" ? "compare-and-set"
-                : command == "set"     ? "a conditional set"
-                                       : "this use of " + command) +
-               " requires CP mode";
-      });
+      note(Anomaly::kRefused, op.key, op.start,
+           [&] { return refused_request(op) + " requires CP mode"; });
     } else if (op.outcome == Outcome::kUnknown) {
       note(Anomaly::kUnknown, op.key, op.start,
            [&] { return told(op) + " had an unknown outcome" + because(); });

@@ -41,6 +41,8 @@ struct AnomalyCounts {
   }
 };
 
+inline constexpr std::string_view kNoKey = "(no key)";
+
 struct KeyAnomalies : AnomalyCounts {
   std::string key = {};  // printable
   Anomaly worst = {};

@@ -6,6 +6,7 @@
 #include <utility>
 
 #include "lab/program/node_history.h"
+#include "lab/program/service_calls.h"
 #include "lab/program/trial_faults.h"
 #include "lab/run/child_process_group.h"
 #include "lab/run/experiment_driver.h"
@@ -48,7 +49,7 @@ class ProgramLoad final : public ExperimentLoad {
             [&cluster, trial](std::uint64_t connection) {
               return cluster.port(node_for_connection(connection, trial, cluster.size()));
             },
-            [this] { on_message(); }),
+            [this](ByteView bytes) { on_message(bytes); }),
         faults_(cluster, proxy_, options, trial) {}
 
   Status listen() { return proxy_.listen(options_.port); }
@@ -89,11 +90,16 @@ class ProgramLoad final : public ExperimentLoad {
 
   bool inspect() override {
     if (cluster_.mode() == Mode::kCp) return true;
-    if (unread_logs_) return unread_logs_ == 0U;
-    unread_logs_ = cluster_.size();
+    if (open_reads_) return open_reads_ == 0U;
+    open_reads_ = 2 * cluster_.size();
     for (std::uint32_t node = 0; node < cluster_.size(); ++node) {
+      cluster_.metrics(node, [this](const Result<net::HttpResponse>& response) {
+        --*open_reads_;
+        if (response) return count_grpc_service_calls(response->body, run_.refused_calls);
+        failure_ = {.message = "cannot read the metrics: " + response.error().context};
+      });
       cluster_.conflicts(node, [this](const Result<std::vector<Conflict>>& log) {
-        --*unread_logs_;
+        --*open_reads_;
         if (log) {
           run_.record.conflicts.insert(run_.record.conflicts.end(), log->begin(), log->end());
         } else {
@@ -141,8 +147,9 @@ class ProgramLoad final : public ExperimentLoad {
     }
   }
 
-  void on_message() {
+  void on_message(ByteView bytes) {
     if (!program_) return;
+    if (cluster_.mode() == Mode::kAp) count_gateway_service_call(bytes, run_.refused_calls);
     if (run_.messages == 0) first_message_ = cluster_.now();
     run_.active = cluster_.now() - first_message_;
     faults_.on_message(run_.messages++);
@@ -159,7 +166,7 @@ class ProgramLoad final : public ExperimentLoad {
   Micros first_message_ = 0;
   PollGate poll_;
   bool is_prepared_ = false;
-  std::optional<std::uint32_t> unread_logs_;
+  std::optional<std::uint32_t> open_reads_;
   std::optional<RunFailure> failure_;
 };
 

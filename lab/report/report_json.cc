@@ -237,6 +237,14 @@ Json search_json(const WorkloadReport& report, const WorkloadFigures& f) {
   json["undecided"] = coverage.undecided;
   json["user_moves"] = coverage.user_moves;
   json["longest_partition_us"] = coverage.longest_partition;
+  json["longest_wait_us"] = coverage.longest_wait;
+  json["most_repetitions"] = coverage.most_repetitions;
+  json["unreached"] = Json::array();
+  for (const auto& [kind, value, operation] : coverage.unreached) {
+    json["unreached"].push_back(
+        {{kind == UnreachedLimit::Kind::kCount ? "count" : "seconds", value},
+         {"operation", operation.empty() ? Json() : Json(operation)}});
+  }
   for (std::size_t i = 0; i < kRisks.size(); ++i) json["faults"][kRisks[i]] = coverage.faults[i];
   for (const OperationCoverage& op : coverage.operations) {
     json["operations"].push_back({{"name", op.type.name},
@@ -261,6 +269,7 @@ Json search_json(const WorkloadReport& report, const WorkloadFigures& f) {
 
 void add_reasons(const Decision& decision, Json& json) {
   json["application_bug"] = decision.has_application_bug;
+  json["warnings"] = decision.warnings;
   json["not_guaranteed"] =
       decision.choice != nullptr ? missing_guarantees(decision.choice->deployment) : "";
   json["rejected"] = Json::array();

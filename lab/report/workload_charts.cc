@@ -8,7 +8,6 @@
 
 #include "lab/report/formatted.h"
 #include "lab/report/report_plots.h"
-#include "lab/report/workload_search.h"
 
 namespace capstan::lab {
 namespace {
@@ -40,42 +39,6 @@ SeriesColor deployment_color(const Deployment& deployment) {
 std::string timed_fault_text(const TimedFault& fault, const PlanOptions& plan) {
   return (fault.kind == Fault::kCut ? "partition " : "") +
          fault_text(fault.kind, *parse_sides(fault.nodes, plan.nodes));
-}
-
-std::string levels_figure(const WorkloadReport& report, const Decision& decision) {
-  const auto latency = [](const WorkloadFigures& column) {
-    return column.unsupported.empty() ? spread_of(column.runs, &RunSummary::latency_ms).mean : -1;
-  };
-  double longest = 0.001;
-  for (const WorkloadFigures& column : report.columns) longest = std::max(longest, latency(column));
-  std::string intact, broken;
-  for (const std::size_t index : cheapest_first(report)) {
-    const WorkloadFigures& column = report.columns[index];
-    const bool is_answer = &column == decision.choice;
-    const double mean = latency(column);
-    const std::string note =
-        column.is_broken()
-            ? rejection_reason(column)
-            : formatted("%.1f %% unserved; ", percent_of(column.unserved(), column.attempted())) +
-                  (&column == decision.tested ? "passed the search" : "not fully searched");
-    (column.is_broken() ? broken : intact) +=
-        std::string("<li class=\"") +
-        (is_answer            ? "answer"
-         : column.is_broken() ? "unsafe"
-                              : "intact") +
-        "\"><b>" + escaped(column.deployment.label()) + (is_answer ? " <mark>Answer</mark>" : "") +
-        "</b><span class=\"n\">" + (mean < 0 ? "-" : formatted("%.1f ms", mean)) + "</span>" +
-        formatted("<i style=\"width:%.1f%%\"></i>", 100 * std::max(mean, 0.0) / longest) +
-        "<small>" + escaped(note) + "</small></li>\n";
-  }
-  const auto group = [](const std::string& heading, const std::string& rows) {
-    return rows.empty() ? "" : heading + "<ul class=\"levels\">" + rows + "</ul>";
-  };
-  return "<figure class=\"card\"><p class=\"title\">Latency and safety by level</p>" +
-         group("<p class=\"yes\">No violation found</p>", intact) +
-         group("<p class=\"bad\">Unsafe or unable to run</p>", broken) +
-         "<figcaption>A bar shows the mean healthy latency. The full search ends at the first "
-         "level that passes it.</figcaption></figure>\n";
 }
 
 LineChart served_operations_chart(const WorkloadReport& report) {

@@ -4,15 +4,13 @@
 #include <string>
 
 #include "lab/report/report_page.h"
-#include "lab/report/workload_decision.h"
+#include "lab/report/workload_figures.h"
 
 namespace capstan::lab {
 
 SeriesColor deployment_color(const Deployment& deployment);
 std::string timed_fault_text(const TimedFault& fault, const PlanOptions& plan);
 
-// One latency bar per level. It marks the answer, and separates the broken levels from the others.
-std::string levels_figure(const WorkloadReport& report, const Decision& decision);
 LineChart served_operations_chart(const WorkloadReport& report);
 LineChart visibility_chart(const WorkloadFigures& column);
 // Merges neighbouring buckets with equal probability.

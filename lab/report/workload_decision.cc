@@ -117,7 +117,7 @@ std::string conditions_of(const WorkloadReport& report, const Decision& decision
   text += choice.search
               ? risk_advice(report, decision)
               : " No counterexample search ran, so a rare race or another fault can break it.";
-  if (choice.search && choice.search->coverage.trials < choice.search->default_trials)
+  if (choice.search && choice.search->is_shortened)
     text += " The search was shorter than its default of " +
             std::to_string(choice.search->default_trials) + " trials, and is weaker evidence.";
   if (const WorkloadFigures& cp = report.columns.front();
@@ -207,6 +207,13 @@ Decision decide(const WorkloadReport& report) {
     explain_no_level(report, goal, decision);
     return decision;
   }
+  if (!choice->search && choice->declares_writes && choice->writes.total() == 0) {
+    decision.text =
+        "These runs give no answer, because no operation that writes ran. Raise --duration or "
+        "--rate, or omit --trials=0.";
+    decision.ties.clear();
+    return decision;
+  }
   std::string trials;
   if (choice->search) {
     CAPSTAN_ASSERT(choice->search->is_complete);
@@ -220,6 +227,16 @@ Decision decide(const WorkloadReport& report) {
     const Coverage& coverage = choice->search->coverage;
     trials = " and in " + std::to_string(coverage.trials - coverage.undecided) +
              " trials that tried to break it";
+    if (!coverage.unreached.empty()) {
+      trials += ", but it MAY BE UNSAFE beyond the bounds of the search";
+      decision.warnings.push_back(unreached_warning(coverage));
+    }
+  }
+  if (choice->declares_writes && choice->healthy.latency.writes.p50() < 0 &&
+      choice->healthy.latency.reads.p50() >= 0) {
+    decision.warnings.emplace_back(
+        "No write was measured on a healthy cluster, so the levels are ranked by their reads. "
+        "Among equals, the weaker level is first. Raise --duration or --rate to measure writes.");
   }
   decision.choice = choice;
   decision.keyspaces = advise_keyspaces(report.workload, *choice);

@@ -25,6 +25,7 @@ struct Decision {
   const WorkloadFigures* tested = nullptr;   // passed a complete search, perhaps with a gap
   const WorkloadFigures* example = nullptr;  // has the most instructive counterexample
   bool has_application_bug = false;
+  std::vector<std::string> warnings = {};  // that limit the choice
 };
 
 // The indexes of the columns, the cheapest first. Mean latencies within 5 % and 0.1 ms count as

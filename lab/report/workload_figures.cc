@@ -164,7 +164,11 @@ void WorkloadFigures::add(const Workload& workload, const PlanOptions& plan,
     warnings.push_back(deployment.label() + ": " + warning);
     has_unplanned_outage = true;
   }
-  if (unsupported.empty()) unsupported = run.unsupported;
+  if (unsupported.empty()) {
+    unsupported = run.unsupported;
+    refused_commands = run.refused_commands;
+  }
+  declares_writes = run.declares_writes;
   if (std::ranges::none_of(run.operations, &ExecutedOperation::served)) {
     guarantee = combine_verdicts(guarantee, Verdict::kUnknown);
     if (unsupported.empty() || deployment.mode() == Mode::kCp)

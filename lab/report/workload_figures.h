@@ -51,7 +51,8 @@ struct WorkloadFigures {
   Verdict verdict = Verdict::kYes;          // also of the data types and of the runs themselves
   std::vector<std::string> problems = {};   // the reasons for any other verdict
   std::vector<std::string> warnings = {};
-  std::string unsupported = {};
+  std::string unsupported = {}, refused_commands = {};  // see WorkloadRun
+  bool declares_writes = false;
   bool has_unplanned_outage = false;  // see outage_warning()
   KeyPrefixes prefixes = {};
   std::map<std::string, bool> measured = {};  // the names of the served operations; true: one wrote

@@ -2,15 +2,14 @@
 
 #include <algorithm>
 #include <set>
-#include <span>
 #include <utility>
 
-#include "core/util/version.h"
 #include "lab/report/figure_table.h"
 #include "lab/report/formatted.h"
 #include "lab/report/markup.h"
 #include "lab/report/workload_charts.h"
 #include "lab/report/workload_decision.h"
+#include "lab/report/workload_layout.h"
 #include "lab/report/workload_search.h"
 #include "node/config/addresses.h"
 #include "node/config/options.h"
@@ -98,7 +97,7 @@ void add_outcome_rows(const WorkloadReport& report, DeploymentTable& table) {
   table.count("served by another node", &WorkloadFigures::served_elsewhere);
   table.count("keys read", [](const auto& f) { return f.stale.reads; });
   table.count("  stale reads", [](const auto& f) { return f.stale.stale; });
-  CompletionCounts WorkloadFigures::* counts = &WorkloadFigures::writes;
+  CompletionCounts WorkloadFigures::*counts = &WorkloadFigures::writes;
   const auto completed = [&](const std::string& label, Completion completion) {
     const auto count = [&](const auto& f) { return (f.*counts).of(completion); };
     const bool is_special = completion == Completion::kDeclined ||
@@ -255,55 +254,52 @@ std::string violations_html(const WorkloadReport& report) {
   for (const WorkloadFigures& f : report.columns) {
     for (const auto& [invariant, dataset, violations] : f.requirements()) {
       if (violations.example.empty()) continue;
-      html += std::string(shown.insert(invariant.name).second ? "<details open>" : "<details>") +
-              "<summary>" + escaped(f.deployment.label() + " violated \"" + invariant.name + '"') +
-              "</summary>" + violation_html(report, violations) + "</details>\n";
+      html += folded_html(f.deployment.label() + " violated \"" + invariant.name + '"',
+                          violation_html(report, violations), shown.insert(invariant.name).second);
     }
   }
   return html;
 }
 
-std::string search_text(const WorkloadReport& report, const Decision& decision) {
-  std::string text;
-  std::vector<node::TableRow> rows;
-  rows.reserve(decision.rejected.size());
-  for (const WorkloadFigures* f : decision.rejected)
-    rows.push_back({"  " + f->deployment.label(), rejection_reason(*f)});
-  if (!rows.empty())
-    text += (decision.choice != nullptr ? "Cheaper levels\n" : "Rejected levels\n") +
-            node::aligned(rows, {}) + '\n';
-  if (decision.example != nullptr) text += counterexample_text(report, *decision.example) + '\n';
-  if (decision.tested == nullptr) return text;
-  rows.clear();
-  for (node::TableRow& row : tested_rows(report, *decision.tested)) {
-    for (const std::string& line : node::wrap_words(row[1], 62))
-      rows.push_back({"  " + std::exchange(row[0], ""), line});
-  }
-  text +=
-      "Tested at " + decision.tested->deployment.label() + '\n' + node::aligned(rows, {}) + '\n';
-  const ReportTable races = race_table(decision.tested->search->coverage);
-  return races.rows.empty() ? text : text + plain_table(races) + '\n';
+AnswerLayout::Level level_row(const WorkloadFigures& f, const Decision& decision) {
+  using enum AnswerLayout::Level::State;
+  const bool is_rejected = std::ranges::count(decision.rejected, &f) > 0;
+  const std::string searched = &f != decision.tested ? "not fully searched"
+                               : f.search->coverage.unreached.empty()
+                                   ? "passed the search"
+                                   : "may be unsafe beyond the bounds of the search";
+  return {f.deployment.label(),
+          &f == decision.choice ? kAnswer
+          : f.is_broken()       ? kUnsafe
+                                : kIntact,
+          f.unsupported.empty() ? spread_of(f.runs, &RunSummary::latency_ms).mean : -1,
+          f.is_broken() || is_rejected
+              ? rejection_reason(f)
+              : formatted("%.1f %% unserved; ", percent_of(f.unserved(), f.attempted())) + searched,
+          is_rejected};
 }
 
-std::string counterexamples_html(const WorkloadReport& report, const Decision& decision) {
-  std::string html;
+AnswerLayout workload_layout(const WorkloadReport& report) {
+  const Decision decision = decide(report);
+  AnswerLayout layout{.answer = decision.text,
+                      .warnings = decision.warnings,
+                      .commands = decision.commands,
+                      .chart_caption =
+                          "A bar shows the mean healthy latency. The full search ends at the first "
+                          "level that passes it."};
   for (const std::size_t index : cheapest_first(report)) {
     const WorkloadFigures& f = report.columns[index];
+    layout.levels.push_back(level_row(f, decision));
     if (f.counterexample() == nullptr) continue;
-    html += std::string(&f == decision.example ? "<details open>" : "<details>") + "<summary>" +
-            escaped(f.deployment.label() + ' ' + rejection_reason(f)) + "</summary>" +
-            counterexample_html(report, f) + "</details>\n";
+    layout.counterexamples.push_back(
+        {f.deployment.label() + ' ' + rejection_reason(f), counterexample_html(report, f),
+         &f == decision.example ? counterexample_text(report, f) : ""});
   }
-  return html;
-}
-
-std::string tested_html(const WorkloadReport& report, const WorkloadFigures* tested) {
-  if (tested == nullptr) return "";
-  const ReportTable races = race_table(tested->search->coverage);
-  return report_table({.columns = {"Level", tested->deployment.label()},
-                       .rows = tested_rows(report, *tested),
-                       .text_columns = 2}) +
-         (races.rows.empty() ? "" : report_table(races));
+  if (decision.tested == nullptr) return layout;
+  layout.tested_level = decision.tested->deployment.label();
+  layout.tested = tested_rows(report, *decision.tested);
+  layout.coverage = race_table(decision.tested->search->coverage);
+  return layout;
 }
 
 std::vector<Headline> workload_headlines(const WorkloadReport& report) {
@@ -352,11 +348,7 @@ std::vector<std::string> workload_setup(const Workload& workload, const PlanOpti
 }
 
 std::string workload_text(const WorkloadReport& report) {
-  const Decision decision = decide(report);
-  std::string text = plain_paragraph(decision.text) + '\n';
-  if (decision.choice != nullptr)
-    text += "  " + node::separated_by("\n  ", decision.commands) + "\n\n";
-  text += search_text(report, decision);
+  std::string text = answer_text(workload_layout(report));
   if (report.seeds() > 1)
     text += plain_table(spread_table(report), 0) + '\n' + totals_caption(report) + '\n';
   DeploymentTable table = deployment_table(report);
@@ -382,24 +374,14 @@ std::string workload_text(const WorkloadReport& report) {
 }
 
 std::string workload_html(const WorkloadReport& report) {
-  const Decision decision = decide(report);
   ReportPage page{.title = "CP and AP: " + report.workload.name,
                   .subtitle = report.workload.description,
-                  .verdict = decision.text,
                   .failed = report.verdict() != Verdict::kYes,
                   .warnings = report_warnings(report),
-                  .command = report.plan.command,
-                  .footer = "Capstan " + std::string(node::kVersion) + ", " + report.machine};
+                  .command = report.plan.command};
   for (const std::string& line : workload_setup(report.workload, report.plan))
     page.subtitle += (page.subtitle.empty() ? "" : "; ") + line;
   page.subtitle += "; " + report.machine;
-  if (decision.choice != nullptr)
-    page.lead_html =
-        "<pre class=\"card\">" +
-        escaped("# A new cluster\n" + decision.commands[0] + "\n# A running cluster\n" +
-                node::separated_by("\n", std::span(decision.commands).subspan(1))) +
-        "</pre>\n";
-  page.lead_html += levels_figure(report, decision);
   const bool has_headlines = report.seeds() == 1 && report.columns.size() <= 3;
   if (has_headlines) page.headlines = workload_headlines(report);
   const std::string spread = has_headlines ? "" : report_table(spread_table(report));
@@ -412,9 +394,7 @@ std::string workload_html(const WorkloadReport& report) {
   add_outcome_rows(report, outcomes);
   add_latency_rows(report, latency);
   const WorkloadFigures* weakest = weakest_column(report);
-  page.sections = {{"Counterexamples", counterexamples_html(report, decision)},
-                   {"Tested", tested_html(report, decision.tested)},
-                   {"Violations", violations_html(report)},
+  page.sections = {{"Violations", violations_html(report)},
                    {"Outcomes", spread + chart_figure(served_operations_chart(report)) +
                                     report_note(report.seeds() > 1 ? totals_caption(report) : "") +
                                     report_table(outcomes.table()) + summaries},
@@ -424,7 +404,7 @@ std::string workload_html(const WorkloadReport& report) {
                                                           report_table(visibility_table(*weakest))},
                    {"Checks", report_table(guarantee_table(report))},
                    {"Assumptions", report_paragraph(client_assumptions(report))}};
-  return report_page(page);
+  return answer_page(workload_layout(report), page, report.machine);
 }
 
 }  // namespace capstan::lab

@@ -22,6 +22,18 @@ std::string listed_nodes(const Side& nodes) {
   return node::listed(names);
 }
 
+std::string long_time_text(double seconds) {
+  if (seconds >= 2 * 86'400) return formatted("%.0f days", seconds / 86'400);
+  if (seconds >= 3600) return formatted("%.1f hours", seconds / 3600);
+  return formatted(seconds < 10 ? "%.1f s" : "%.0f s", seconds);
+}
+
+std::string failover_text(const TrialOperation& op) {
+  if (op.route.size() < 2) return "";
+  return " and fails over to " + node_name(op.route[1]) +
+         (op.route.back() == op.route[1] ? "" : ", finally to " + node_name(op.route.back()));
+}
+
 std::string fault_sentence(const TrialStep& step) {
   using enum TrialStep::Kind;
   const std::string nodes = listed_nodes(step.nodes);
@@ -61,13 +73,16 @@ std::string counterexample_summary(const Counterexample& found, const Coverage& 
   for (Micros busy_until = 0; const TrialOperation& op : found.result.operations) {
     ++counts[op.type];
     nodes.insert(op.node);
-    if (first_nodes.try_emplace(op.user, op.node).first->second != op.node)
+    if (first_nodes.try_emplace(op.user, op.route.front()).first->second != op.route.front())
       causes.insert("a change of node");
+    if (op.route.size() > 1) causes.insert("a failover");
     if (op.start < busy_until) causes.insert("an overlap in time");
     busy_until = std::max(busy_until, op.end);
   }
   for (const TrialStep& step : found.trial) {
     if (const auto risk = step.risk()) causes.insert(risk_phrase(*risk));
+    if (step.kind == TrialStep::Kind::kWait && step.time > kSimulatedWaitMax)
+      causes.insert("a wait of " + long_time_text(in_seconds(step.time)));
   }
   std::vector<std::string> names;
   names.reserve(counts.size());
@@ -97,9 +112,10 @@ std::string tested_faults(const Coverage& coverage) {
   for (std::size_t i = 0; i < kRisks.size(); ++i) {
     if (coverage.faults[i] == 0) continue;
     const auto risk = static_cast<Risk>(i);
-    parts.push_back(
-        std::to_string(coverage.faults[i]) + " with " + risk_phrase(risk) +
-        (risk == Risk::kPartition ? " of up to " + duration_text(coverage.longest_partition) : ""));
+    parts.push_back(std::to_string(coverage.faults[i]) + " with " + risk_phrase(risk) +
+                    (risk == Risk::kPartition
+                         ? " of up to " + long_time_text(in_seconds(coverage.longest_partition))
+                         : ""));
   }
   if (coverage.user_moves > 0)
     parts.push_back(std::to_string(coverage.user_moves) + " with a user who changed node");
@@ -115,18 +131,20 @@ std::vector<StoryStep> trial_story(const SearchTrial& trial, const TrialRecord& 
   for (std::size_t i = 0; i < result.step_times.size(); ++i) {
     if (trial[i].kind > TrialStep::Kind::kWait)
       story.push_back({result.step_times[i], fault_sentence(trial[i])});
+    if (trial[i].kind == TrialStep::Kind::kWait && trial[i].time > kSimulatedWaitMax)
+      story.push_back({result.step_times[i], long_time_text(in_seconds(trial[i].time)) + " pass."});
     const auto count = std::ranges::count(result.operations, i, &TrialOperation::step);
     for (const TrialOperation& op : result.operations) {
       if (op.step != i) continue;
       const Micros pause = trial[i].op.pause;
       const std::string action =
-          '"' + types[op.type].name + "\" at " + node_name(op.node) +
+          '"' + types[op.type].name + "\" at " + node_name(op.route.front()) +
           (pause > 0 ? " with " + flag_duration(pause) + " between requests" : "");
       if (op.repetition == 0 || op.repetition + 1 == count || count == 3) {
-        story.push_back(
-            {op.start,
-             "User " + std::to_string(op.user + 1) + " runs " + action + ": " + ending_of(op) + '.',
-             op.transcript});
+        story.push_back({op.start,
+                         "User " + std::to_string(op.user + 1) + " runs " + action +
+                             failover_text(op) + ": " + ending_of(op) + '.',
+                         op.transcript});
       } else if (op.repetition == 1) {
         story.push_back(
             {op.start, action + " succeeds " + std::to_string(count - 2) + " more times."});
@@ -145,11 +163,15 @@ std::vector<StoryStep> counterexample_story(const WorkloadFigures& column) {
 
 std::string story_text(const std::vector<StoryStep>& story) {
   std::string text;
+  const auto time_of = [](const StoryStep& step) {
+    return formatted("%8.3f s  ", in_seconds(step.at));
+  };
   for (const StoryStep& step : story) {
-    text += formatted("%8.3f s  ", in_seconds(step.at)) + step.text + '\n';
+    const std::size_t width = time_of(story.back()).size();
+    text += std::string(width - time_of(step).size(), ' ') + time_of(step) + step.text + '\n';
     if (step.requests.empty()) continue;
     for (const std::string& line : node::wrap_words(step.requests, 66))
-      text += std::string(14, ' ') + line + '\n';
+      text += std::string(width + 2, ' ') + line + '\n';
   }
   return text;
 }
@@ -191,7 +213,8 @@ std::string counterexample_html(const WorkloadReport& report, const WorkloadFigu
 }
 
 std::string rejection_reason(const WorkloadFigures& column) {
-  if (!column.unsupported.empty()) return "refuses one of the commands";
+  if (!column.refused_commands.empty()) return "refuses " + column.refused_commands;
+  if (!column.unsupported.empty()) return "cannot run " + column.unsupported;
   if (const Counterexample* found = column.counterexample()) {
     const bool violates = found->result.kind == TrialRecord::Kind::kViolated;
     return (violates ? "violates \"" + found->result.invariant + "\": "
@@ -200,6 +223,23 @@ std::string rejection_reason(const WorkloadFigures& column) {
   }
   if (column.violated().empty()) return "did not serve both reads and writes";
   return "violated " + node::listed(column.violated()) + " in the measured runs";
+}
+
+std::string unreached_warning(const Coverage& coverage) {
+  std::vector<std::string> parts;
+  for (const auto& [kind, value, operation] : coverage.unreached) {
+    if (kind == UnreachedLimit::Kind::kSeconds) {
+      parts.push_back("a time of " + long_time_text(static_cast<double>(value)));
+    } else {
+      parts.push_back(operation.empty() ? "a count of " + std::to_string(value)
+                                        : "about " + std::to_string(value) + " repetitions of \"" +
+                                              operation + '"');
+    }
+  }
+  if (parts.empty()) return "";
+  return "The workload may have a limit that the search did not reach: " +
+         node::separated_by(" or ", parts) +
+         ". If an invariant depends on it, scale it down and compare again.";
 }
 
 std::string risk_phrase(Risk risk) {
@@ -231,6 +271,12 @@ std::vector<std::vector<std::string>> tested_rows(const WorkloadReport& report,
   std::vector<std::vector<std::string>> rows{
       {"Trials", tested_faults(coverage)},
       {"Operations", tested_operations(report.workload, column)}};
+  rows.push_back(
+      {"Bounds", "A trial repeated an operation up to " +
+                     std::to_string(coverage.most_repetitions) + " times, and waited up to " +
+                     long_time_text(in_seconds(coverage.longest_wait)) +
+                     ". The search follows the limits that it finds in the workload, up to " +
+                     std::to_string(kTrialCountMax) + " repetitions and 10 years."});
   if (coverage.races.empty()) rows.push_back({"Races", "No two operations conflicted on a key."});
   std::vector<std::string> untested;
   for (std::size_t i = 0; i < kRisks.size(); ++i) {

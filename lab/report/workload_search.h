@@ -29,6 +29,8 @@ std::string counterexample_html(const WorkloadReport& report, const WorkloadFigu
 
 // One line about a level that is broken or served too little.
 std::string rejection_reason(const WorkloadFigures& column);
+// It is empty if the search reached every limit that it found.
+std::string unreached_warning(const Coverage& coverage);
 // "a lost disk"
 std::string risk_phrase(Risk risk);
 std::string missing_guarantees(const Deployment& deployment);

@@ -4,8 +4,8 @@
 #include <utility>
 #include <variant>
 
+#include "ap/engine/mode_refusal.h"
 #include "core/util/check.h"
-#include "datatypes/data_elements.h"
 #include "engine/request_keys.h"
 #include "engine/request_traits.h"
 #include "lab/run/typed_commands.h"
@@ -26,6 +26,15 @@ std::string refusal_in(const ClientReply& reply) {
 const DataError* sole_error(const ClientReply& reply) {
   const bool is_single = reply.data.size() == 1 && reply.details->txn.responses.size() == 1;
   return is_single ? std::get_if<DataError>(&reply.data.front().value) : nullptr;
+}
+
+// The message of a refusal that only AP mode gives.
+std::optional<std::string> cp_requirement(const ClientReply& reply) {
+  if (reply.reason == Reason::kNotInAp) return refusal_in(reply);
+  const auto why = reply.acknowledged() ? ap::mode_refusal(reply.details->txn) : std::nullopt;
+  if (!why || why->reason != Reason::kNotInAp) return std::nullopt;
+  const DataError* error = sole_error(reply);
+  return error != nullptr ? error->text : why->detail;
 }
 
 }  // namespace
@@ -200,10 +209,8 @@ void AppClient::on_reply(Call& call, ClientReply& reply, bool writes) {
   const DataError* error = sole_error(reply);
   if (error != nullptr && error->text.starts_with("TRYAGAIN"))
     return retry(call, Completion::kNoRights);
-  if (error != nullptr && error->text == std::get<DataError>(data::cannot_decide().value).text) {
-    return on_failure(call, client_reply(refused(Reason::kNotInAp, error->text), "", false),
-                      writes);
-  }
+  if (const auto why = cp_requirement(reply))
+    return on_failure(call, client_reply(refused(Reason::kNotInAp, *why), "", false), writes);
   if (writes && error == nullptr) {
     call.written = std::max(call.written.value_or(Outcome::kOk), reply.outcome);
     call.conditions.clear();
@@ -273,15 +280,20 @@ void AppClient::finish(ExecutedOperation& op, Completion completion) {
   if (on_finish) on_finish(op);
 }
 
-void AppClient::maintain(std::uint32_t node, TxnRequest txn, Continuation then) {
+void AppClient::maintain(std::uint32_t node, TxnRequest txn, Continuation then,
+                         std::function<void(const std::string&)> on_refusal) {
   ++maintenance_;
   ClientRequest request = request_for(txn, Consistency().served_in(nodes_.mode()));
   HistoryRecorder::Entries entries;
   if (is_write(request.body))
     entries = recorder_.begin({.client = node, .node = node, .start = now()}, txn);
-  auto receive = [this, node, entries, txn = std::move(txn),
+  auto receive = [this, node, entries, txn = std::move(txn), on_refusal = std::move(on_refusal),
                   then = std::move(then)](ClientReply reply) {
     recorder_.end(entries, reply, now());
+    if (const auto why = cp_requirement(reply); why && on_refusal) {
+      --maintenance_;
+      return on_refusal(*why);
+    }
     progress_.last_refusal = reply.acknowledged() ? "" : refusal_in(reply);
     if (reply.acknowledged()) {
       ++progress_.replies;
@@ -293,9 +305,9 @@ void AppClient::maintain(std::uint32_t node, TxnRequest txn, Continuation then) 
           {.message = (now() < 0 ? "the initial data was not loaded: " : "a final read failed: ") +
                       progress_.last_refusal});
     }
-    after(10 * kMillisecond, [this, node, txn, then] {
+    after(10 * kMillisecond, [this, node, txn, then, on_refusal] {
       --maintenance_;
-      maintain(node, txn, then);
+      maintain(node, txn, then, on_refusal);
     });
   };
   ask_(node, std::move(request), 20 * kSecond, std::move(receive));

@@ -62,7 +62,9 @@ class AppClient {
   void finish_once(ExecutedOperation& op, const ClientReply& reply);
 
   // A request outside the load. It has no deadline, and an unknown write ends the run.
-  void maintain(std::uint32_t node, TxnRequest txn, Continuation then);
+  // `on_refusal` replaces `then` if the request requires CP mode. It gets the node's message.
+  void maintain(std::uint32_t node, TxnRequest txn, Continuation then,
+                std::function<void(const std::string&)> on_refusal = {});
   // Removes the initial data from the history, and frees the client numbers that it used.
   void forget_set_up();
   void abort(RunFailure failure);

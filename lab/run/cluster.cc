@@ -223,7 +223,7 @@ void Cluster::count_ready(std::function<void(std::uint32_t)> done) {
 }
 
 void Cluster::peer_bytes(std::uint32_t node, std::function<void(std::int64_t)> done) {
-  call(node, "GET", "/metrics", "", [done = std::move(done)](Result<net::HttpResponse> response) {
+  metrics(node, [done = std::move(done)](Result<net::HttpResponse> response) {
     done(response ? sum_of_family(response->body, "capstan_peer_bytes_total") : -1);
   });
 }

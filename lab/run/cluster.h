@@ -105,6 +105,9 @@ class Cluster final : public Nodes {
   void pause(std::uint32_t node) override;
   void resume(std::uint32_t node) override;
   void kill(std::uint32_t node) override;
+  void metrics(std::uint32_t node, net::HttpCallback done) {
+    call(node, "GET", "/metrics", "", std::move(done));
+  }
 
  private:
   struct Node : NodeAddress, ServerProcess {};

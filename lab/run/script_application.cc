@@ -14,6 +14,7 @@
 #include "core/util/hash.h"
 #include "datatypes/script_call.h"
 #include "lab/run/script_commands.h"
+#include "lab/run/script_numbers.h"
 #include "lab/run/script_runtime.h"
 #include "sim/virtual_time.h"
 
@@ -33,13 +34,19 @@ class ScriptApplication final : public DeclaredApplication {
       : plan_(plan), client_(client), run_(run), rng_(plan.seed) {
     client.recorder().abbreviate = recorded_form;
     client.on_finish = [this](ExecutedOperation& op) {
-      if (const auto open = unanswered_.extract(&op)) transcribe(op, open.mapped()->transcript({}));
-      check(script_.finish(op));
+      if (const auto open = unanswered_.extract(&op)) {
+        transcribe(op, open.mapped()->transcript({}));
+        if (!run_.unsupported.empty() && run_.refused_commands.empty())
+          run_.refused_commands = open.mapped()->text();
+      }
+      if (!has_given_up_) check(script_.finish(op));
     };
     if (!check(script_.load(workload.script, workload.script_path,
                             {plan.seed, plan.nodes, run.deployment})))
       return;
     if (auto types = script_.types(); check(types)) types_ = *std::move(types);
+    for (const OperationType& type : types_)
+      run.declares_writes |= type.is_enabled && !type.is_query;
   }
 
   void set_up() override { proceed({}, script_.start_setup()); }
@@ -58,6 +65,10 @@ class ScriptApplication final : public DeclaredApplication {
 
   void inspect() override {
     inspects_ = true;
+    if (has_given_up_) {
+      check(script_.add_invariants(run_));
+      return;
+    }
     for (const Operation& op : register_operations(run_.history)) {
       if (op.is_write() && op.start >= 0) unread_.insert(op.key);
     }
@@ -68,6 +79,8 @@ class ScriptApplication final : public DeclaredApplication {
  private:
   struct Task {
     ExecutedOperation* op = nullptr;  // null: the set-up or the invariants
+    bool is_chosen = false;
+    std::uint32_t node = 0;  // of its last reply
     bool has_written = false;
     int requests = 0;
   };
@@ -83,14 +96,17 @@ class ScriptApplication final : public DeclaredApplication {
     next.pause = chosen.pause;
     next.name = types_.at(chosen.type).name;
     next.kind = types_[chosen.type].is_query ? OpKind::kQuery : OpKind::kUpdate;
-    client_.begin(std::move(next), [this, chosen, sets_draws,
-                                    arrival = arrivals_](ExecutedOperation& op) {
-      if (op.planned.serial == 0) op.planned.serial = run_.operations.size();
-      op.transcript.clear();
-      unanswered_.erase(&op);
-      proceed({&op}, script_.start(op, {chosen.type, arrival, sets_draws ? &chosen.draws : nullptr},
-                                   client_.now()));
-    });
+    client_.begin(
+        std::move(next), [this, chosen, sets_draws, arrival = arrivals_](ExecutedOperation& op) {
+          if (op.planned.serial == 0) op.planned.serial = run_.operations.size();
+          if (has_given_up_) return client_.finish(op, Completion::kRefused);
+          op.transcript.clear();
+          op.observed = {};
+          unanswered_.erase(&op);
+          proceed({&op, sets_draws, op.node},
+                  script_.start(op, {chosen.type, arrival, sets_draws ? &chosen.draws : nullptr},
+                                client_.now()));
+        });
   }
 
   static void transcribe(ExecutedOperation& op, const std::string& text) {
@@ -147,14 +163,36 @@ class ScriptApplication final : public DeclaredApplication {
     ++task.requests;
     const auto then = [this, task, op, commands](TxnResult& result) {
       const LuaList replies = commands->replies(result);
-      if (unanswered_.erase(op) > 0) transcribe(*op, commands->transcript(replies));
-      proceed(task, script_.resume(op, {replies}, client_.now()));
+      Task next = task;
+      std::string move;
+      if (task.is_chosen) {
+        for (const LuaValue& reply : replies) observe_reply(reply, op->observed);
+        next.node = op->served_by;
+        if (next.node != task.node) move = "at " + node_name(next.node) + ": ";
+      }
+      if (unanswered_.erase(op) > 0) transcribe(*op, move + commands->transcript(replies));
+      proceed(next, script_.resume(op, {replies}, client_.now()));
     };
-    if (op == nullptr) return client_.maintain(step->node, commands->transaction(), then);
+    if (op == nullptr)
+      return client_.maintain(
+          step->node, commands->transaction(), then,
+          [this, commands](const std::string& why) { give_up(*commands, why); });
     unanswered_[op] = commands;
     op->sends_eval = op->sends_eval || has_script(commands->transaction());
-    for (const auto& words : step->commands) note_command(*op, words.front());
+    for (const auto& words : step->commands) {
+      note_command(*op, words.front());
+      if (task.is_chosen) observe_command(words, unix_time(), op->observed);
+    }
     client_.send(*op, commands->transaction(), then, step->for_update);
+  }
+
+  // The level refuses a request of the set-up or of an invariant, so the script cannot continue.
+  void give_up(const ScriptCommands& commands, const std::string& why) {
+    has_given_up_ = true;
+    if (inspects_) check(script_.add_invariants(run_));
+    if (!run_.unsupported.empty()) return;
+    run_.unsupported = (inspects_ ? "an invariant: " : "the set-up: ") + why;
+    run_.refused_commands = commands.text();
   }
 
   void read_next_register() {
@@ -179,7 +217,7 @@ class ScriptApplication final : public DeclaredApplication {
   std::uint64_t arrivals_ = 0;
   std::map<const ExecutedOperation*, std::shared_ptr<ScriptCommands>> unanswered_;
   std::set<std::string> unread_;
-  bool inspects_ = false;
+  bool inspects_ = false, has_given_up_ = false;
 };
 
 }  // namespace

@@ -126,6 +126,15 @@ LuaList ScriptCommands::replies(TxnResult& result) {
   return all;
 }
 
+std::string ScriptCommands::text() const {
+  std::string text;
+  for (const std::string& line : lines_) {
+    if (text.size() >= 200) return escape_controls(text) + ", ...";
+    text += (text.empty() ? "" : ", ") + line;
+  }
+  return escape_controls(text);
+}
+
 std::string ScriptCommands::transcript(const LuaList& replies) const {
   std::string text;
   for (std::size_t i = 0; i < lines_.size() && text.size() < 200; ++i)

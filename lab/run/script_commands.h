@@ -23,6 +23,8 @@ class ScriptCommands {
   LuaList replies(TxnResult& result);
   // "GET a -> 1". Without replies: "GET a -> no result".
   std::string transcript(const LuaList& replies) const;
+  // "INCR a, EXPIRE a 60"
+  std::string text() const;
 
  private:
   void append(const std::vector<std::string>& words, net::RespPlan plan);

@@ -71,6 +71,15 @@ Result<std::vector<OperationType>> ScriptRuntime::types() {
   return all;
 }
 
+std::vector<std::int64_t> ScriptRuntime::variable_values() {
+  std::vector<std::int64_t> all;
+  if (const Result<LuaList> results = lua_.call("variable_values", {})) {
+    for (const LuaValue& one : as_list(results->at(0)))
+      all.push_back(std::get<std::int64_t>(one.value));
+  }
+  return all;
+}
+
 Result<std::uint32_t> ScriptRuntime::choose(std::uint64_t arrival) {
   const Result<LuaList> results = lua_.call("choose_operation", {lua_number(arrival)});
   if (!results) return std::unexpected(results.error());

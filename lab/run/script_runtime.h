@@ -36,6 +36,8 @@ class ScriptRuntime {
   Result<ScriptStep> start_setup() { return step("start_setup", {}); }
   Result<ScriptStep> start_invariants() { return step("start_invariants", {}); }
   Result<std::vector<OperationType>> types();
+  // The magnitudes of the numbers in the variables that the operations and invariants can read.
+  std::vector<std::int64_t> variable_values();
   // The seeded type of an arrival. Arrivals count from 1.
   Result<std::uint32_t> choose(std::uint64_t arrival);
   struct Input {

@@ -299,6 +299,31 @@ function operation_types()
   return types
 end
 
+---@return number[] the values of the variables that the operations and the invariants can read
+function variable_values()
+  local numbers, seen = {}, { [db] = true, [env.math] = true }
+  local pending = { env }
+  for _, list in ipairs { definitions, invariants } do
+    for _, one in ipairs(list) do table.insert(pending, one.body) end
+  end
+  while #pending > 0 do
+    local value = table.remove(pending)
+    if type(value) == "number" then
+      if math.abs(value) < 1e15 then table.insert(numbers, math.ceil(math.abs(value))) end
+    elseif not seen[value] then
+      seen[value] = true
+      if type(value) == "table" and #value <= 16 then  -- a longer list is data
+        for _, item in pairs(value) do table.insert(pending, item) end
+      elseif type(value) == "function" and getfenv(value) == env then
+        for i = 1, debug.getinfo(value, "u").nups do
+          pending[#pending + 1] = select(2, debug.getupvalue(value, i))
+        end
+      end
+    end
+  end
+  return numbers
+end
+
 function choose_operation(arrival)
   local point = uniform(seed .. " " .. arrival) * total_weight
   for index, definition in ipairs(definitions) do

@@ -45,7 +45,7 @@ class VirtualCluster::Network final : public sim::Network {
     Result<node::PeerMessage> decoded = sim::decode(message, frame);
     if (!decoded) return frame.size();
     const Micros transit = round_trip(from, to) / 2 + cluster_.rng_.between(kFrameMin, kFrameMax);
-    way.last_arrival = std::max(way.last_arrival, cluster_.now() + transit + way.delay);
+    way.last_arrival = std::max(way.last_arrival, cluster_.time_.now() + transit + way.delay);
     cluster_.time_.at(way.last_arrival, [this, from, to, m = *std::move(decoded),
                                          number = connection(from, to)]() mutable {
       if (linked(from, to) && connection(from, to) == number) port(to).deliver(from, std::move(m));
@@ -180,7 +180,9 @@ Micros VirtualCluster::Node::write_time() {
 }
 
 void VirtualCluster::Node::turn() {
-  machine()->begin_turn(clock(clock_offset));
+  Now now = clock(clock_offset + cluster.skipped_);
+  now.monotonic += cluster.skipped_;
+  machine()->begin_turn(now);
   // Without a clock measurement, a starting AP replica delays replication for a second.
   for (int peer = 0; std::cmp_less(peer, cluster.size()); ++peer) {
     if (!cluster.network_->linked(number(), peer)) continue;

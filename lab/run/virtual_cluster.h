@@ -43,7 +43,7 @@ class VirtualCluster : public Nodes {
 
   Mode mode() const override { return options_.mode; }
   std::uint32_t size() const override { return options_.nodes; }
-  Micros now() const override { return time_.now(); }
+  Micros now() const override { return time_.now() + skipped_; }
   Ask asker() override;
 
   void count_ready(std::function<void(std::uint32_t)> done) override;
@@ -76,6 +76,8 @@ class VirtualCluster : public Nodes {
   // Removes the configured round-trip times.
   void shorten_links() { has_distances_ = false; }
   void set_clock_offset(std::uint32_t node, Micros offset);
+  // Advances every clock at no cost, as if all nodes and the network had been suspended.
+  void skip(Micros time) { skipped_ += time; }
 
  private:
   struct Node;
@@ -88,6 +90,7 @@ class VirtualCluster : public Nodes {
   const VirtualClusterOptions options_;
   Rng rng_;
   bool has_distances_ = true;
+  Micros skipped_ = 0;
   std::vector<std::unique_ptr<Node>> nodes_;
   std::unique_ptr<Network> network_;
 };

@@ -67,6 +67,7 @@ class MixApplication final : public DeclaredApplication {
           types_.emplace_back(dataset, static_cast<WorkloadAction>(action));
       }
     }
+    for (const auto& [dataset, action] : types_) run.declares_writes |= !is_read(action);
     client.recorder().abbreviate = write_id_in;
     client.on_finish = [this](const ExecutedOperation& op) {
       if (op.planned.action == WorkloadAction::kInsert && op.served())

@@ -48,6 +48,12 @@ struct OperationType {
   bool is_enabled = true;  // its weight is above 0
 };
 
+// The integers in the requests and the replies of one operation, in their order.
+struct ObservedNumbers {
+  std::vector<std::int64_t> replies = {};  // of a list: its length and its first items
+  std::vector<std::int64_t> eval_arguments = {}, ttls_ms = {};
+};
+
 // An operation of the application, which spans its requests and their retries. A mix or a script
 // uses the kinds kQuery and kUpdate. `node` is where its user is, and `client` is that user.
 struct ExecutedOperation : Operation {
@@ -67,6 +73,7 @@ struct ExecutedOperation : Operation {
   Micros pause = 0;              // likewise
   std::uint64_t commands = 0;    // of a script: a Bloom filter of its command names
   bool sends_eval = false;
+  ObservedNumbers observed = {};  // only of a chosen operation of a script
 
   Micros latency() const { return end - start + queued - slept; }
   bool served() const { return completion <= Completion::kDeclined; }
@@ -139,8 +146,11 @@ struct WorkloadRun {
   std::vector<Conflict> conflicts = {};                // AP: the conflict logs of all nodes
   std::vector<std::string> problems = {};              // why the run decides nothing
   std::string unsupported = {};                        // a refusal that no retry can change
+  std::string refused_commands = {};                   // of that request, if a script sent it
+  bool declares_writes = false;                        // an enabled operation is no query
   std::vector<InvariantResult> invariants = {};        // of a script
   ReplicaObservations replicas = {};                   // of the synthetic workload
+  std::vector<FinalState> final_reads = {};            // by node; see RunOptions
   // An injection or a heal failed, or a node ended. The faults in force are then unknown.
   bool has_uncontrolled_fault = false;
 

@@ -6,6 +6,7 @@
 #include <map>
 #include <memory>
 #include <optional>
+#include <set>
 #include <string>
 #include <tuple>
 #include <utility>
@@ -58,7 +59,7 @@ class ApplicationLoad final : public ExperimentLoad {
  public:
   ApplicationLoad(Nodes& nodes, const Workload& workload, const PlanOptions& plan,
                   const std::vector<PlannedOperation>& arrivals, WorkloadRun& run,
-                  ReplicaObserver::Narration narration)
+                  ReplicaObserver::Narration narration, bool reads_final_state)
       : nodes_(nodes),
         workload_(workload),
         plan_(plan),
@@ -69,7 +70,8 @@ class ApplicationLoad final : public ExperimentLoad {
         application_(workload.synthetic
                          ? synthetic_application(plan, client_, run)
                          : (workload.script.empty() ? mix_application : script_application)(
-                               workload, plan, client_, run)) {}
+                               workload, plan, client_, run)),
+        reads_final_state_(reads_final_state) {}
 
   bool prepare() override {
     if (!std::exchange(is_set_up_, true)) application_->set_up();
@@ -106,6 +108,7 @@ class ApplicationLoad final : public ExperimentLoad {
       if (!workload_.script.empty() && nodes_.mode() == Mode::kAp) read_conflict_logs();
     }
     client_.advance();
+    if (client_.idle() && std::exchange(reads_final_state_, false)) start_final_reads();
     return client_.idle() && unread_logs_ == 0;
   }
 
@@ -117,6 +120,31 @@ class ApplicationLoad final : public ExperimentLoad {
   }
 
  private:
+  void start_final_reads() {
+    constexpr int kReadsInFlight = 64;
+    if (std::ranges::any_of(run_.history,
+                            [](const Operation& op) { return op.kind > OpKind::kDelete; }))
+      return;
+    run_.final_reads.resize(plan_.nodes);
+    for (const Operation& op : run_.history) {
+      for (std::uint32_t node = 0; node < plan_.nodes; ++node) unread_keys_.emplace(op.key, node);
+    }
+    for (int i = 0; i < kReadsInFlight; ++i) read_next_key();
+  }
+
+  void read_next_key() {
+    if (unread_keys_.empty()) return;
+    const auto next = unread_keys_.extract(unread_keys_.begin()).value();
+    TxnRequest read;
+    read.success.emplace_back().op = RangeRequest{.range = {std::string(next.first), ""}};
+    client_.maintain(next.second, std::move(read), [this, next](const TxnResult& result) {
+      for (const KeyValue& kv : std::get<RangeResult>(result.responses.at(0).result).kvs)
+        run_.final_reads[next.second].dump[std::string(next.first)] = {
+            client_.recorder().abbreviate(kv.value)};
+      read_next_key();
+    });
+  }
+
   void read_conflict_logs() {
     unread_logs_ = plan_.nodes;
     for (std::uint32_t node = 0; node < plan_.nodes; ++node) {
@@ -140,6 +168,8 @@ class ApplicationLoad final : public ExperimentLoad {
   std::unique_ptr<ReplicaObserver> observer_;
   std::size_t sent_ = 0;
   std::uint32_t unread_logs_ = 0;
+  std::set<std::pair<std::string_view, std::uint32_t>> unread_keys_;  // of the history, with a node
+  bool reads_final_state_;
   bool is_set_up_ = false, is_inspected_ = false;
 };
 
@@ -224,7 +254,8 @@ class WorkloadRunner {
     std::deque<ExperimentDriver> drivers;
     for (std::size_t i = 0; i < runs_.size(); ++i) {
       loads.emplace_back(*clusters[i], workload_, plan_, arrivals, runs_[i],
-                         ReplicaObserver::Narration{.say = say, .shared_events = i == 0});
+                         ReplicaObserver::Narration{.say = say, .shared_events = i == 0},
+                         options_.reads_final_state);
       drivers.emplace_back(*clusters[i], loads[i], plan_, workload_.faults);
     }
     Status ended = loop([&] {

@@ -23,6 +23,8 @@ struct RunOptions {
   std::function<void(const std::string& url)> on_start = {};
   // Called every millisecond from the start of the load.
   std::function<void(const std::vector<Nodes*>&)> on_tick = {};
+  // Reads every key at every node after the run, if the history has only registers.
+  bool reads_final_state = false;
 };
 
 // Runs the deployments at the same time, and returns a record for each. If there are two, the first

@@ -28,6 +28,9 @@ void Coverage::add(const SearchTrial& trial, const TrialRecord& result) {
     return;
   }
   longest_partition = std::max(longest_partition, result.longest_partition);
+  for (const TrialStep& step : trial) {
+    if (step.kind == TrialStep::Kind::kWait) longest_wait = std::max(longest_wait, step.time);
+  }
   for (std::size_t risk = 0; risk < faults.size(); ++risk) {
     if (std::ranges::count(trial, std::optional(static_cast<Risk>(risk)), &TrialStep::risk) > 0)
       ++faults[risk];
@@ -41,6 +44,7 @@ void Coverage::add(const SearchTrial& trial, const TrialRecord& result) {
     const bool wrote = std::ranges::any_of(
         op.accesses, [](const KeyAccess& one) { return one.writes() && !one.failed; });
     ++counts.started;
+    most_repetitions = std::max(most_repetitions, op.repetition + 1);
     if (op.served() && wrote) ++counts.wrote;
     if (op.served() && !op.accesses.empty() &&
         (wrote || counts.type.is_query || op.completion == Completion::kAcknowledged))

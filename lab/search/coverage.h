@@ -27,13 +27,23 @@ struct OperationCoverage {
   std::uint64_t wrote = 0;
 };
 
+// A possible limit of the workload that no decided trial reached.
+struct UnreachedLimit {
+  enum class Kind : std::uint8_t { kCount, kSeconds };
+  Kind kind = Kind::kCount;
+  std::int64_t value = 0;
+  std::string operation = {};  // that would have to repeat `value` times; empty: unknown
+};
+
 struct Coverage {
   using TypePair = std::pair<std::uint32_t, std::uint32_t>;  // ascending
 
   std::vector<OperationCoverage> operations = {};  // by type
   KeyPrefixes prefixes = {};
   bool has_uncounted_writes = false;  // see lab/run/script_losses.h
-  Micros longest_partition = 0;
+  Micros longest_partition = 0, longest_wait = 0;
+  std::uint32_t most_repetitions = 0;
+  std::vector<UnreachedLimit> unreached = {};
   // These count trials. An undecided trial adds to no other figure than the first two.
   std::uint64_t trials = 0, undecided = 0, user_moves = 0;
   std::array<std::uint64_t, kRisks.size()> faults = {};

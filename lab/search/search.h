@@ -27,6 +27,7 @@ struct SearchResult {
   std::optional<Counterexample> counterexample = {};
   bool is_complete = false;  // all trials of a full search ran, and none failed
   std::uint32_t default_trials = 0;
+  bool is_shortened = false;  // by SearchOptions::trials
 };
 
 std::expected<SearchResult, RunFailure> search_level(const Workload& workload,

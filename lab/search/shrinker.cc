@@ -15,8 +15,8 @@ namespace {
 class TrialShrinker {
  public:
   TrialShrinker(Counterexample& best, const TrialSpace& space,
-                const std::function<TrialRecord(const SearchTrial&)>& run)
-      : best_(best), space_(space), run_(run) {}
+                const std::function<TrialRecord(const SearchTrial&)>& run, std::int64_t budget)
+      : best_(best), space_(space), run_(run), budget_(budget) {}
 
   void shrink() {
     constexpr int kRoundsMax = 3;
@@ -35,11 +35,9 @@ class TrialShrinker {
   bool attempt(SearchTrial trial) {
     constexpr std::size_t kRunsMax = 200;
     if (tried_.size() > kRunsMax || !tried_.insert(trial_text(trial)).second) return false;
-    Micros length = 0;
-    for (const TrialStep& step : trial)
-      length += step.kind == TrialStep::Kind::kWait ? step.time : 0;
-    if (length > time_left_) return false;
-    time_left_ -= length;
+    const std::int64_t cost = trial_cost(trial);
+    if (cost > budget_) return false;
+    budget_ -= cost;
     TrialRecord result = run_(trial);
     if (result.kind != best_.result.kind || result.invariant != best_.result.invariant)
       return false;
@@ -115,15 +113,16 @@ class TrialShrinker {
   const TrialSpace& space_;
   const std::function<TrialRecord(const SearchTrial&)>& run_;
   std::set<std::string> tried_;
-  Micros time_left_ = 4 * kLoadDurationMax;  // for the waits of all runs
+  std::int64_t budget_;
 };
 
 }  // namespace
 
 Counterexample shrink(Counterexample found, const TrialSpace& space,
-                      const std::function<TrialRecord(const SearchTrial&)>& run) {
+                      const std::function<TrialRecord(const SearchTrial&)>& run,
+                      std::int64_t budget) {
   CAPSTAN_ASSERT(found.result.fails());
-  TrialShrinker(found, space, run).shrink();
+  TrialShrinker(found, space, run, budget).shrink();
   return found;
 }
 

@@ -16,7 +16,9 @@ struct Counterexample {
   TrialRecord result = {};
 };
 
+// `budget` limits the sum of trial_cost() over all runs.
 Counterexample shrink(Counterexample found, const TrialSpace& space,
-                      const std::function<TrialRecord(const SearchTrial&)>& run);
+                      const std::function<TrialRecord(const SearchTrial&)>& run,
+                      std::int64_t budget);
 
 }  // namespace capstan::lab

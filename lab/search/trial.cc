@@ -6,7 +6,6 @@
 #include <utility>
 
 #include "core/util/escape.h"
-#include "lab/search/script_limits.h"
 #include "node/config/addresses.h"
 #include "node/config/option_values.h"
 
@@ -28,15 +27,15 @@ constexpr std::array<StepSyntax, 9> kStepSyntax{{{"run", "oun", "daxep"},
 
 // Returns false if the value is out of range.
 bool set_step_field(TrialStep& step, char letter, std::int64_t value) {
-  constexpr std::int64_t kDrawMax = std::int64_t{1} << 54,
-                         kMillisMax = 2 * ScriptLimits::kTimeMax / kMillisecond;
+  constexpr std::int64_t kDrawMax = std::int64_t{1} << 54;
   if (letter == 'd' || letter == 'a') {
     step.op.draws.push_back({.value = value, .advances = letter == 'a'});
     return value >= -kDrawMax && value <= kDrawMax;
   }
   if (letter == 't') {
-    if (value > kMillisMax || value < (step.kind == TrialStep::Kind::kClock ? -kMillisMax : 0))
-      return false;
+    const bool waits = step.kind == TrialStep::Kind::kWait;
+    const std::int64_t most = (waits ? 2 * kTrialTimeMax : 6 * kLoadDurationMax) / kMillisecond;
+    if (value > most || value < (step.kind == TrialStep::Kind::kClock ? -most : 0)) return false;
     step.time = value * kMillisecond;
     return true;
   }
@@ -83,7 +82,7 @@ std::optional<Risk> TrialStep::risk() const {
 
 Status TrialSpace::check(const SearchTrial& trial) const {
   std::set<std::uint32_t> wiped;
-  for (const TrialStep& step : trial) {
+  for (Micros waited = 0; const TrialStep& step : trial) {
     const auto invalid = [&](const std::string& why) {
       return fail(ErrorCode::kInvalid, "the step \"" + trial_text({step}) + "\" " + why + '.');
     };
@@ -91,6 +90,8 @@ Status TrialSpace::check(const SearchTrial& trial) const {
       return invalid("names an unknown node; expected n1 to " + node_name(nodes - 1));
     if (step.kind == TrialStep::Kind::kWipe) wiped.insert(step.nodes.begin(), step.nodes.end());
     if (wiped.size() > minority()) return invalid("loses more than a minority of the disks");
+    waited += step.kind == TrialStep::Kind::kWait ? step.time : 0;
+    if (waited > 2 * kTrialTimeMax) return invalid("makes the trial longer than 20 years");
     if (!step.is_operation()) continue;
     if (step.op.type >= types.size() || !types[step.op.type].is_enabled)
       return invalid("names an operation that the workload does not run");
@@ -100,6 +101,15 @@ Status TrialSpace::check(const SearchTrial& trial) const {
       return invalid("moves a user, but the routing is pinned");
   }
   return {};
+}
+
+std::int64_t trial_cost(const SearchTrial& trial) {
+  constexpr Micros kLikeAnOperation = 200 * kMillisecond, kAroundSkip = 12 * kSecond;
+  std::int64_t cost = 0;
+  for (const TrialStep& step : trial)
+    cost += step.repeat +
+            (step.time > kSimulatedWaitMax ? kAroundSkip : std::abs(step.time)) / kLikeAnOperation;
+  return cost;
 }
 
 std::string trial_text(const SearchTrial& trial) {

@@ -21,6 +21,12 @@
 
 namespace capstan::lab {
 
+// The bounds of a search: the repetitions of one operation, and the times that a wait outlasts.
+inline constexpr std::int64_t kTrialCountMax = 10'000;
+inline constexpr Micros kTrialTimeMax = 3660 * (86'400 * kSecond);
+// A longer wait simulates its start and its end, and skips the idle time between them.
+inline constexpr Micros kSimulatedWaitMax = 70 * kSecond;
+
 struct TrialStep {
   enum class Kind : std::uint8_t {
     kRun,    // the next step waits for the end of the operation
@@ -55,6 +61,8 @@ struct TrialSpace {
   Status check(const SearchTrial& trial) const;
 };
 
+// Estimates the work of a run, in operations.
+std::int64_t trial_cost(const SearchTrial& trial);
 std::string trial_text(const SearchTrial& trial);
 Result<SearchTrial> parse_trial(std::string_view text);
 

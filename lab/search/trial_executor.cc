@@ -14,7 +14,6 @@
 #include <vector>
 
 #include "core/util/check.h"
-#include "lab/search/script_limits.h"
 
 namespace capstan::lab {
 namespace {
@@ -22,7 +21,7 @@ namespace {
 PlanOptions trial_plan(PlanOptions plan) {
   plan.net = Network::kVirtual;
   plan.leader = plan.leader.value_or(0);
-  plan.load_end = 2 * ScriptLimits::kTimeMax;  // the driver must not time out a wait
+  plan.load_end = 2 * kTrialTimeMax;  // the driver must not time out a wait
   return plan;
 }
 
@@ -72,10 +71,12 @@ Result<std::string> call_in_fork(const std::function<std::string()>& work) {
   return bytes;
 }
 
-// The served operations of a trial at one node, one after the other.
+// The served operations of a trial at one node, one after the other. Long waits remain.
 SearchTrial served_in_sequence(const TrialRecord& result) {
   SearchTrial sequence;
-  for (const TrialOperation& op : result.operations) {
+  for (Micros last = 0; const TrialOperation& op : result.operations) {
+    if (const Micros gap = op.start - std::exchange(last, op.start); gap > kSimulatedWaitMax)
+      sequence.push_back({.time = gap});
     if (op.served())
       sequence.push_back({.kind = TrialStep::Kind::kRun, .op = {op.type, op.user, 0, op.draws}});
   }

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <array>
 #include <numeric>
+#include <ranges>
 #include <set>
 #include <string>
 
@@ -256,26 +257,32 @@ class TrialGenerator::Builder {
     finish();
   }
 
+  // Shows how the replies change when an operation repeats.
+  void probe(const Series& series) {
+    prepare(series.sample);
+    place(series_step(series, ScriptLimits::kProbeLength), from_.plan_.leader.value_or(0));
+  }
+
   // One node uses up a limit, and a node that lacks those writes continues.
-  void exceed(std::int64_t limit, Risk risk, bool varies) {
-    prepare(first_);
+  void exceed(const Series& series, Risk risk) {
+    prepare(series.sample);
     const bool loses = risk == Risk::kDiskLoss;
     isolate();
     if (!loses) wait_for_election();
-    TrialStep step = series(limit + 1, varies);
+    TrialStep step = series_step(series, series.count + 1);
     if (!from_.space_.moves_users) step.op.user = loses ? hit_ : other_;
     place(step, loses ? hit_ : other_);
     if (loses) restart(kWipe, {hit_});
     continue_series(step);
-    if (varies || !from_.space_.moves_users) step.op.user = loses ? other_ : hit_;
+    if (series.varies_user || !from_.space_.moves_users) step.op.user = loses ? other_ : hit_;
     place(step, loses ? other_ : hit_);
     add_queries(other_);
   }
 
   // All nodes race for the last units below a limit, which is inclusive or exclusive.
-  void race_at(std::int64_t limit) {
-    prepare(first_);
-    TrialStep step = series(limit - 2, true);
+  void race_at(const Series& series) {
+    prepare(series.sample);
+    TrialStep step = series_step(series, series.count - 2);
     place(step, from_.plan_.leader.value_or(0));
     settle();
     for (const std::uint32_t node : order_) {
@@ -287,27 +294,32 @@ class TrialGenerator::Builder {
     add_queries(other_);
   }
 
-  // A write meets a fault. The queries follow after each of the ascending `times`. The other
-  // operations only follow the last, because a write can renew a TTL or hide the staleness.
-  void outlast(const std::vector<Micros>& times, std::optional<Risk> risk, bool swaps) {
-    prepare(first_);
+  // A write meets a fault, and every operation follows when the time has passed.
+  void outlast(Micros time, std::optional<Risk> risk, bool swaps) {
+    prepare(from_.corpus_.simplest(first_.op.type));
     if (risk == Risk::kPartition || risk == Risk::kDiskLoss) isolate();
     if (risk == Risk::kClockOffset) fault({kClock, {hit_}, 5 * kSecond});
     if (risk == Risk::kPartition && swaps) wait_for_election();
     const SearchTrial later = swaps ? write_for_later(other_, hit_) : write_for_later(hit_, other_);
     if (risk == Risk::kCrash) restart(kKill, order_);
     if (risk == Risk::kDiskLoss) restart(kWipe, {hit_});
-    const auto probe = [&](bool queries) {
-      for (const TrialStep& step : later) {
-        if (from_.space_.types[step.op.type].is_query == queries) trial_.push_back(step);
-      }
-    };
-    Micros waited = -2 * kSecond;  // the margin
-    for (const Micros time : times) {
-      wait(time - std::exchange(waited, time));
-      probe(true);
+    follow_after(time, later);
+  }
+
+  // All nodes have a write. One node misses a second write, such as a renewal or a revocation, and
+  // serves every operation when the time since the first has passed.
+  void outlast_change(Micros time, std::uint32_t type, Micros delay) {
+    prepare(from_.corpus_.simplest(first_.op.type));
+    const SearchTrial later = write_for_later(other_, hit_);
+    settle();
+    isolate();
+    wait_for_election();
+    wait(delay);
+    for (TrialStep step : later) {
+      if (!from_.space_.moves_users) step.op.user = other_;
+      if (step.op.type == type) place(step, other_);
     }
-    probe(false);
+    follow_after(time - delay, later);
   }
 
   void vary(const SearchTrial& known) {
@@ -414,13 +426,19 @@ class TrialGenerator::Builder {
     fault({kHeal});
   }
 
-  // The repetitions last at most about an hour.
-  TrialStep series(std::int64_t count, bool varies) {
-    const Micros each = std::max(first_.duration, kMillisecond);
-    TrialStep step{.kind = kRun, .op = first_.op};
-    step.repeat = static_cast<std::uint32_t>(std::min(count, 1 + kLoadDurationMax / each));
-    if (varies) step.user_stride = user_stride();
-    if (varies && step.op.draws.size() > 1) step.op.draws.back().advances = true;
+  // The queries are first, because a write can renew a TTL or hide the staleness.
+  void follow_after(Micros time, SearchTrial later) {
+    wait(time + 2 * kSecond);
+    std::ranges::stable_partition(
+        later, [&](const TrialStep& step) { return from_.space_.types[step.op.type].is_query; });
+    trial_.insert(trial_.end(), later.begin(), later.end());
+  }
+
+  TrialStep series_step(const Series& series, std::int64_t count) {
+    TrialStep step{
+        .kind = kRun, .op = series.sample.op, .repeat = static_cast<std::uint32_t>(count)};
+    if (series.varies_user) step.user_stride = user_stride();
+    if (series.varies_draw && step.op.draws.size() > 1) step.op.draws.back().advances = true;
     collider_.add(step.op);
     return step;
   }
@@ -456,9 +474,9 @@ class TrialGenerator::Builder {
       model.erase(alike);
     }
   }
-  // Replaces the sample with the cheapest one that writes, and runs its whole prelude.
-  void prepare(Corpus::Sample& sample) {
-    sample = from_.corpus_.simplest(sample.op.type);
+  // Makes the sample the first operation, and runs its whole prelude.
+  void prepare(const Corpus::Sample& sample) {
+    first_ = sample;
     if (sample.cost > 0) trial_ = sample.prelude;
     if (!trial_.empty()) settle();
   }
@@ -536,29 +554,13 @@ std::vector<std::int64_t> numbers_of(const Workload& workload) {
 
 constexpr Micros kLongPartition = 65 * kSecond;
 
-// Whether a script adds to a time or subtracts from one, as a limit on staleness does.
-bool computes_with_time(std::string source) {
-  std::erase(source, ' ');
-  return std::ranges::any_of(std::array<std::string, 3>{".start", ".finish", ".now()"},
-                             [&](const std::string& time) {
-                               return source.contains(time + '+') || source.contains(time + '-');
-                             });
-}
-
-// Simulated time is expensive, so only a script that can notice it gets many minutes.
-Micros longest_partition(const Workload& workload, const PlanOptions& plan,
-                         const std::vector<std::int64_t>& numbers) {
-  Micros longest = std::max({kLongPartition, plan.load_end, 2 * workload.client.staleness});
-  if (!computes_with_time(workload.script)) return longest;
-  for (const std::int64_t seconds : numbers) {
-    if (seconds % 60 == 0 && seconds <= 3600) longest = std::max(longest, (seconds + 5) * kSecond);
-  }
-  return std::max(longest, 605 * kSecond);
-}
-
-// The largest three, in ascending order.
-std::vector<std::int64_t> largest_of(const std::set<std::int64_t>& all) {
-  return {std::prev(all.end(), std::min<std::ptrdiff_t>(std::ssize(all), 3)), all.end()};
+// The executions of the first repeated step after the prelude of a sample.
+Repetitions series_in(const TrialRecord& result, const Corpus::Sample& sample) {
+  const std::size_t skipped = sample.cost > 0 ? sample.prelude.size() : 0;
+  const auto& all = result.operations;
+  const auto first = std::ranges::find_if(all, [&](const auto& op) { return op.step >= skipped; });
+  return {first,
+          std::find_if(first, all.end(), [&](const auto& op) { return op.step != first->step; })};
 }
 
 }  // namespace
@@ -569,8 +571,9 @@ TrialGenerator::TrialGenerator(const Workload& workload, const PlanOptions& plan
       plan_(plan),
       space_(space),
       constants_(numbers_of(workload)),
-      limits_(workload.script),
-      rng_(plan.seed) {
+      limits_(workload, plan),
+      rng_(plan.seed),
+      directed_rng_(plan.seed) {
   for (std::uint32_t type = 0; type < space.types.size(); ++type) {
     if (!space.types[type].is_enabled) continue;
     types_.push_back(type);
@@ -607,60 +610,129 @@ SearchTrial TrialGenerator::next(std::uint32_t index, std::uint32_t total) {
   if (percent >= 20 && long_trials_ < std::min<std::size_t>(8 * writers, total / 20)) {
     const std::size_t round = long_trials_ / writers, writer = long_trials_++ % writers;
     if (round % 2 == 1) return build(writer, &Builder::exhaust, round / 2);
-    const Micros length = round < 4    ? 13 * kSecond
-                          : round == 6 ? longest_partition(workload_, plan_, constants_)
-                                       : kLongPartition;
+    const Micros longest =
+        std::max({limits_.reads_time() ? ScriptLimits::kLongTime : kLongPartition, plan_.load_end,
+                  2 * workload_.client.staleness});
+    const Micros length = round < 4 ? 13 * kSecond : round == 6 ? longest : kLongPartition;
     return build(writer, &Builder::long_partition, length);
   }
   const std::size_t race = races_++;
   return build(race, kPatterns[race / (writers * types_.size()) % kPatterns.size()]);
 }
 
-std::vector<SearchTrial> TrialGenerator::directed(std::uint32_t index, std::uint32_t total) {
-  std::vector<SearchTrial> trials;
-  const auto add_at = [&](std::size_t percent, std::optional<Risk> risk) {
-    if (index + 1 != percent * total / 100 || (risk && workload_.accepted.contains(*risk))) return;
-    const std::vector<SearchTrial> more = directed_with(risk);
-    trials.insert(trials.end(), more.begin(),
-                  more.begin() + std::min<std::ptrdiff_t>(std::ssize(more), total / 20));
-  };
-  add_at(80, std::nullopt);
-  add_at(80, Risk::kPartition);
-  add_at(80, Risk::kCrash);
-  add_at(90, Risk::kClockOffset);
-  if (space_.minority() > 0) add_at(100, Risk::kDiskLoss);
-  return trials;
+SearchTrial TrialGenerator::directed(std::size_t writer, auto pattern, const auto&... arguments) {
+  Builder builder(*this, writer, directed_rng_);
+  (builder.*pattern)(arguments...);
+  return builder.take();
 }
 
-std::vector<SearchTrial> TrialGenerator::directed_with(std::optional<Risk> risk) {
-  std::vector<SearchTrial> trials;
-  Rng rng(plan_.seed);
-  const std::vector<Micros> periods = largest_of(limits_.periods());
-  for (std::size_t writer = 0; writer < writers_.size(); ++writer) {
-    const auto build = [&](auto pattern, const auto&... arguments) {
-      Builder builder(*this, writer, rng);
-      (builder.*pattern)(arguments...);
-      trials.push_back(builder.take());
-    };
-    const std::vector<std::int64_t> counts = largest_of(limits_.counts(writers_[writer]));
-    const std::vector<Micros> ttls = largest_of(limits_.ttls(writers_[writer]));
-    if (!risk) {
-      for (const std::int64_t count : counts) build(&Builder::race_at, count);
-      for (const Micros ttl : ttls) build(&Builder::outlast, std::vector{ttl}, risk, false);
-      if (!periods.empty()) build(&Builder::outlast, periods, risk, false);
-      continue;
+void TrialGenerator::run_directed(std::uint32_t index, std::uint32_t total, const Runner& run) {
+  const auto run_at = [&](std::size_t percent, std::optional<Risk> risk) {
+    if (index + 1 != percent * total / 100 || (risk && workload_.accepted.contains(*risk))) return;
+    for (std::size_t writer = 0; writer < writers_.size(); ++writer) {
+      aim_at_times(writer, risk, run);
+      aim_at_counts(writer, risk, run);
     }
-    if (!counts.empty() && (risk == Risk::kPartition || risk == Risk::kDiskLoss)) {
-      for (const bool varies : {false, true}) build(&Builder::exceed, counts.back(), *risk, varies);
+  };
+  run_at(80, std::nullopt);
+  run_at(80, Risk::kPartition);
+  run_at(80, Risk::kCrash);
+  run_at(90, Risk::kClockOffset);
+  if (space_.minority() > 0) run_at(100, Risk::kDiskLoss);
+}
+
+void TrialGenerator::aim_at_times(std::size_t writer, std::optional<Risk> risk, const Runner& run) {
+  for (const Micros time : limits_.times(writers_[writer])) {
+    run(directed(writer, &Builder::outlast, time, risk, false));
+    if (risk != Risk::kPartition) continue;
+    run(directed(writer, &Builder::outlast, time, risk, true));
+    for (const std::uint32_t type : writers_) {
+      run(directed(writer, &Builder::outlast_change, time, type, 0));
+      if (time != ScriptLimits::kLongTime)
+        run(directed(writer, &Builder::outlast_change, time, type, time / 2));
     }
-    std::set<Micros> all(periods.begin(), periods.end());
-    all.insert(ttls.begin(), ttls.end());
-    if (all.empty()) continue;
-    const std::vector<Micros> times(all.begin(), all.end());
-    if (risk == Risk::kPartition) build(&Builder::outlast, times, risk, true);
-    build(&Builder::outlast, times, risk, false);
   }
-  return trials;
+}
+
+TrialGenerator::CountPlan TrialGenerator::plan_counts(std::size_t writer, const Runner& run) {
+  constexpr std::size_t kAmountsMax = 4, kRacesMax = 3;
+  Corpus::Sample sample = corpus_.simplest(writers_[writer]);
+  if (workload_.script.empty() && !sample.op.draws.empty())
+    sample.op.draws.back().value = sample.op.draws.back().high;  // the amount of a mix
+  const Series varied{sample, 0, true, !workload_.script.empty()};
+  std::vector<Series> shapes{varied, {sample}};
+  for (std::size_t i = 0; i < std::min(sample.op.draws.size(), kAmountsMax); ++i) {
+    for (const bool varies_user : {true, false}) {
+      Draw& amount = shapes.emplace_back(Series{sample, 0, varies_user}).sample.op.draws[i];
+      amount.value = amount.high;
+    }
+  }
+  std::map<std::int64_t, Series> fastest;  // by limit
+  Micros each = kMillisecond;
+  for (Series& shape : shapes) {
+    const TrialRecord result = run(directed(writer, &Builder::probe, shape));
+    const Repetitions probe = series_in(result, sample);
+    if (probe.size() > 1) each = std::max(each, probe[1].start - probe[0].start);
+    for (const auto& [limit, count] : limits_.repetitions_to_limits(probe)) {
+      shape.count = count;
+      if (!fastest.contains(limit) || count < fastest[limit].count) fastest[limit] = shape;
+    }
+  }
+  const std::int64_t most = std::min(kTrialCountMax + 1, 2 * kLoadDurationMax / each);
+  CountPlan plan;
+  // A limit can also count the operations themselves.
+  const std::set<std::int64_t> counts = limits_.counts(writers_[writer]);
+  for (const std::int64_t count : counts | std::views::reverse) {
+    if (count > most && !fastest.contains(count)) plan.unreached.insert(count);
+    if (count > most || plan.races.size() == kRacesMax) continue;
+    plan.races.emplace_back(varied).count = count;
+    if (plan.excesses.empty()) plan.excesses = {{sample, count}, plan.races.back()};
+  }
+  std::map<std::int64_t, Series, std::greater<>> extrapolated;  // by count
+  for (const Series& series : fastest | std::views::values) {
+    const bool is_planned = std::ranges::any_of(
+        plan.races, [&](const Series& race) { return std::abs(race.count - series.count) <= 1; });
+    if (series.count > most) {
+      plan.unreached.insert(series.count);
+    } else if (series.count >= 3 && !is_planned) {
+      extrapolated[series.count] = series;
+    }
+  }
+  for (const auto& [count, series] : extrapolated | std::views::take(kRacesMax))
+    plan.races.push_back(series);
+  if (!extrapolated.empty()) plan.excesses.push_back(extrapolated.begin()->second);
+  std::ranges::stable_sort(plan.races, {}, &Series::count);
+  return plan;
+}
+
+void TrialGenerator::aim_at_counts(std::size_t writer, std::optional<Risk> risk,
+                                   const Runner& run) {
+  if (!count_plans_.contains(writer)) count_plans_[writer] = plan_counts(writer, run);
+  CountPlan& plan = count_plans_[writer];
+  if (risk == Risk::kCrash || risk == Risk::kClockOffset) return;
+  for (const Series& series : risk ? plan.excesses : plan.races) {
+    const TrialRecord result = run(risk ? directed(writer, &Builder::exceed, series, *risk)
+                                        : directed(writer, &Builder::race_at, series));
+    const Repetitions done = series_in(result, series.sample);
+    const bool falls_short =
+        !risk && counter_restarts(done) && done.back().completion != Completion::kDeclined;
+    if (falls_short || result.kind == TrialRecord::Kind::kUndecided)
+      plan.unreached.insert(series.count);
+  }
+}
+
+std::vector<UnreachedLimit> TrialGenerator::unreached() const {
+  using enum UnreachedLimit::Kind;
+  std::vector<UnreachedLimit> all;
+  for (const auto& [writer, plan] : count_plans_) {
+    for (const std::int64_t count : plan.unreached | std::views::reverse | std::views::take(3))
+      all.push_back({kCount, count, space_.types[writers_[writer]].name});
+  }
+  if (const std::int64_t count = limits_.unattributed_count(); count > kTrialCountMax)
+    all.push_back({kCount, count});
+  if (const std::int64_t seconds = limits_.time_beyond_bound(); seconds > 0)
+    all.push_back({kSeconds, seconds});
+  return all;
 }
 
 SearchTrial TrialGenerator::vary(const SearchTrial& known) {

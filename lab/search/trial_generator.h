@@ -10,11 +10,15 @@
 #pragma once
 
 #include <cstdint>
+#include <functional>
+#include <map>
 #include <optional>
+#include <set>
 #include <utility>
 #include <vector>
 
 #include "lab/search/corpus.h"
+#include "lab/search/coverage.h"
 #include "lab/search/script_limits.h"
 
 namespace capstan::lab {
@@ -27,9 +31,12 @@ class TrialGenerator {
   // It grows with the number of pairs.
   std::uint32_t default_trials() const;
   SearchTrial next(std::uint32_t index, std::uint32_t total);
-  // The trials that follow trial `index` and aim at the counts and times of the script. They do not
-  // change the results of next().
-  std::vector<SearchTrial> directed(std::uint32_t index, std::uint32_t total);
+  // Runs the trials that follow trial `index` and aim at the counts and times of the workload. They
+  // do not change the results of next().
+  using Runner = std::function<TrialRecord(const SearchTrial&)>;
+  void run_directed(std::uint32_t index, std::uint32_t total, const Runner& run);
+  // Call this after the last trial.
+  std::vector<UnreachedLimit> unreached() const;
   // A counterexample of another level with other timing, nodes or faults.
   SearchTrial vary(const SearchTrial& known);
   void learn(const SearchTrial& trial, const TrialRecord& result) {
@@ -40,7 +47,21 @@ class TrialGenerator {
  private:
   class Builder;
 
-  std::vector<SearchTrial> directed_with(std::optional<Risk> risk);
+  // One way to repeat an operation.
+  struct Series {
+    Corpus::Sample sample = {};
+    std::int64_t count = 0;
+    bool varies_user = false, varies_draw = false;
+  };
+  struct CountPlan {
+    std::vector<Series> races = {}, excesses = {};
+    std::set<std::int64_t> unreached = {};
+  };
+
+  CountPlan plan_counts(std::size_t writer, const Runner& run);
+  void aim_at_counts(std::size_t writer, std::optional<Risk> risk, const Runner& run);
+  void aim_at_times(std::size_t writer, std::optional<Risk> risk, const Runner& run);
+  SearchTrial directed(std::size_t writer, auto pattern, const auto&... arguments);
 
   const Workload& workload_;
   const PlanOptions& plan_;
@@ -51,7 +72,8 @@ class TrialGenerator {
   std::size_t races_ = 0, long_trials_ = 0;
   ScriptLimits limits_;
   Corpus corpus_;
-  Rng rng_;
+  std::map<std::size_t, CountPlan> count_plans_;  // by index into `writers_`
+  Rng rng_, directed_rng_;
 };
 
 }  // namespace capstan::lab

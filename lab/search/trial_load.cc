@@ -81,7 +81,7 @@ bool TrialLoad::advance_step(Micros now) {
   }
   const Micros waited = now - result_.step_times.back();
   if (step.kind == kRun) return series_.empty() || series_.back().step != step_;
-  if (step.kind == kWait) return waited >= step.time;
+  if (step.kind == kWait) return advance_wait(step.time, waited);
   return step.kind != kHeal || !has_lost_disk_ || await_ready(waited);
 }
 
@@ -108,6 +108,14 @@ bool TrialLoad::advance_series(Series& series) {
   next.user += step.user_stride;
   if (next.user >= workload_.users_on(plan_)) next.user %= plan_.nodes;
   return false;
+}
+
+// Elections and replication settle before the skip. Heartbeats and expiry catch up after it.
+bool TrialLoad::advance_wait(Micros time, Micros waited) {
+  const Micros margin = 4 * kSecond + 8 * plan_.links.election_timeout();
+  if (time > kSimulatedWaitMax && waited >= margin && waited < time - margin && series_.empty())
+    cluster_.skip(time - margin - waited);
+  return waited >= time;
 }
 
 bool TrialLoad::await_ready(Micros waited) {
@@ -188,6 +196,12 @@ TrialRecord TrialLoad::result(const std::optional<RunFailure>& failure) {
     out.sends_eval = op.sends_eval;
     out.transcript = workload_.script.empty() ? mix_transcript(op) : op.transcript;
     out.draws = op.draws;
+    out.observed = op.observed;
+    out.route = {op.node};
+    for (const std::size_t request : op.requests) {
+      if (const std::uint32_t node = run_.history[request].node; node != out.route.back())
+        out.route.push_back(node);
+    }
     out.accesses = key_accesses(op, run_.history);
   }
   const auto conclude = [this](TrialRecord::Kind kind, const std::string& message) {
@@ -195,6 +209,7 @@ TrialRecord TrialLoad::result(const std::optional<RunFailure>& failure) {
     result_.message = message;
     return std::move(result_);
   };
+  result_.refused_commands = run_.refused_commands;
   if (!run_.unsupported.empty()) return conclude(kUnsupported, run_.unsupported);
   if (failure && !failure->is_usage_error) return conclude(kUndecided, failure->message);
   if (failure) return conclude(is_inspected_ ? kInvariantError : kOperationError, failure->message);

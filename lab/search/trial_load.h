@@ -3,6 +3,7 @@
 // Invariants:
 // - The load is idle until play(), which is called at most once.
 // - An operation starts only when its user is idle.
+// - Time is skipped only while no operation runs.
 // - The load ends with all nodes running, connected and ready.
 #pragma once
 
@@ -51,6 +52,7 @@ class TrialLoad final : public ExperimentLoad {
   // Each returns true when it has ended.
   bool advance_step(Micros now);
   bool advance_series(Series& series);
+  bool advance_wait(Micros time, Micros waited);
   bool await_ready(Micros waited);
 
   void inject(const TrialStep& step, Micros now);

@@ -14,10 +14,14 @@ void transfer(Io& io, Value& v) {
   constexpr bool kWrites = std::is_same_v<Io, std::string>;
   [[maybe_unused]] const auto fields = [&](auto&... field) { (transfer(io, field), ...); };
   if constexpr (std::is_same_v<Value, TrialRecord>) {
-    fields(v.kind, v.invariant, v.message, v.operations, v.step_times, v.longest_partition);
+    fields(v.kind, v.invariant, v.message, v.operations, v.step_times, v.longest_partition,
+           v.refused_commands);
   } else if constexpr (std::is_same_v<Value, TrialOperation>) {
     fields(v.step, v.repetition, v.type, v.user, v.node, v.partition, v.side, v.start, v.end,
-           v.completion, v.outcome, v.commands, v.sends_eval, v.transcript, v.draws, v.accesses);
+           v.completion, v.outcome, v.commands, v.sends_eval, v.transcript, v.draws, v.accesses,
+           v.observed, v.route);
+  } else if constexpr (std::is_same_v<Value, ObservedNumbers>) {
+    fields(v.replies, v.eval_arguments, v.ttls_ms);
   } else if constexpr (std::is_same_v<Value, Draw>) {
     fields(v.value, v.low, v.high);
   } else if constexpr (std::is_same_v<Value, KeyAccess>) {

@@ -24,6 +24,8 @@ struct TrialOperation {
   std::string transcript = {};
   std::vector<Draw> draws = {};
   std::vector<KeyAccess> accesses = {};
+  ObservedNumbers observed = {};
+  std::vector<std::uint32_t> route = {};  // its first node, and the target of each failover
 
   bool served() const { return completion <= Completion::kDeclined; }
 };
@@ -42,6 +44,7 @@ struct TrialRecord {
   std::vector<TrialOperation> operations = {};  // ordered by start
   std::vector<Micros> step_times = {};          // of the steps that began
   Micros longest_partition = 0;
+  std::string refused_commands = {};  // see WorkloadRun
 
   bool fails() const { return kind >= Kind::kViolated; }
 };

@@ -56,6 +56,8 @@ def the_pytest_example_needs_cp(_turn):
     assert_answer(run, "cp", cp_local="wrong_result", ap_quorum="refused", ap="refused")
     assert_equal(counts(first_run(run, "ap", "lag"), "refused"), {"name/admin": 3})
     assert "3 passed" in run.file(".log")
+    page = run.file(".html")
+    assert "CP <mark>Answer</mark>" in page and page.count('<li class="unsafe">') == 3
 
 
 @case(range(10), sample=lambda _: False)
@@ -120,6 +122,24 @@ def a_refusal_counts_although_the_program_ignores_it():
     assert_equal((trial["exit_code"], counts(trial, "refused")), (0, dict.fromkeys("abce", 1)))
 
 
+LOCKS = {
+    "gateway": ("/v3lockpb.Lock/Lock", """h lock/lock '{"name":"bA=="}'"""),
+    "election": ("/v3electionpb.Election/Campaign", """h election/campaign '{"name":"bA=="}'"""),
+    "grpc": ("/v3lockpb.Lock/Lock", r"""printf '\0\0\0\0\3\n\1l' | curl -sS --noproxy '*' -D - \
+        -o /dev/null --http2-prior-knowledge -H content-type:application/grpc --data-binary @- \
+        "$ETCD_ENDPOINTS/v3lockpb.Lock/Lock" | grep 'grpc-status: 0'"""),
+    "etcdctl": ("compare-and-set", "e lock l true"),
+}
+
+
+@case(LOCKS, sample=lambda name: name == "grpc")
+def a_refused_lock_is_a_refusal(name):
+    call, script = LOCKS[name]
+    run = shell(script, "--levels=ap-local", "--rtt=20ms")
+    assert_answer(run, "cp", ap="refused")
+    assert f"{call} requires CP mode" in run.json["decision"]["rejected"][0]["reason"], run.text
+
+
 @case
 def one_connection_is_no_evidence():
     for port in range(9000, 10_000):  # no node or outgoing connection takes these between two runs
@@ -180,6 +200,7 @@ def the_whole_process_group_ends(end):
 def unusable_arguments_are_refused():
     with socket.create_server((HOST, 0)) as taken:
         for arguments, message in {
+            "--": "expected a command after --",
             "-- ./missing": "cannot run ./missing: No such file",
             "--program-timeout=1s": "--program-timeout requires -- COMMAND",
             "--workload=cart -- true": "--workload cannot be combined",

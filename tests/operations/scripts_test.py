@@ -75,6 +75,19 @@ def quorum_counters_overdraw_in_every_seed():
 
 
 @case
+def a_history_of_registers_ends_with_final_reads():
+    run = Measure("--workload=ycsb-a", "--net=virtual", "--quick", "--history")
+    with tempfile.NamedTemporaryFile("w") as file:
+        for column, check, code in (("cp", "accounts", 0), ("ap_lww", "accounts", 1),
+                                    ("cp", "linearizable", 0), ("ap_lww", "convergence", 0),
+                                    ("ap_lww", "level", 0)):
+            Path(file.name).write_text(run.file(f".{column}.jsonl"))
+            done = subprocess.run([options.program, "check", file.name, f"--for={check}"],
+                                  capture_output=True, timeout=60)
+            assert done.returncode == code, done
+
+
+@case
 def check_verifies_every_history():
     files = {name: text for name, text in example("cart").files.items() if ".seed" not in name}
     for flag in "--workload=social-feed", "--type=register", "--type=bounded", "--type=set":

@@ -6,6 +6,7 @@ They follow from invariant confluence, the roles in Terry's baseball game and se
 
 import collections
 import itertools
+import re
 import shlex
 from pathlib import Path
 
@@ -42,6 +43,7 @@ def a_workload_gets_its_known_answer(name, seed):
     assert answer_of(run.json) in KNOWN[name].read_text().splitlines()[0].split(), run.text
     for column in map(run.json.get, run.json["columns"]):
         assert not column["search"] or column["search"]["undecided"] == 0, run.text
+        assert not column["search"] or not column["search"]["unreached"], run.text
 
 
 @case(["unique-names/ap-local/2", "on-call/ap-quorum/2", "foreign-key-deletes/ap-quorum/3",
@@ -57,6 +59,115 @@ def a_counterexample_is_short_and_replays(row):
     replay = Compare(*shlex.split(found["replay"])[2:])
     assert " violates " in replay.text and " -> " in replay.text, replay.text
     assert replay.text in run.text and found["replay"] in run.text and not replay.files
+
+
+def variant(name, old, new, declarations=""):
+    text = KNOWN[name].read_text()
+    assert old in text
+    return f"{declarations}\n{text.replace(old, new)}"
+
+
+UNITS = """local MINUTE = 60
+    local function days(n) return n * 24 * 60 * MINUTE end
+    local config = { period = days(30), quota = tonumber("2" .. "00000") }"""
+TIMES = {"15 * MINUTE": 900, "86400": 86_400, "config.period": 2_592_000, "days(90)": 7_776_000,
+         "5 * 365 * 86400": 157_680_000}
+MARKER = '"SET", op.key, 1, "NX", "EX", 300'
+TIMED = {
+    "period": ("ap-local", "grace-2h", "7200", "{}"),
+    "ex": ("cp", "expiring-marker", "300", "{}"),
+    "px": ("cp", "expiring-marker", '"EX", 300', '"PX", {} * 1000'),
+    "eval": ("cp", "expiring-marker", MARKER,
+             """"EVAL", "return redis.call('SET', KEYS[1], 1, 'NX', 'EX', ARGV[1])",
+                1, op.key, {}"""),
+}
+
+
+@case(TIMED, TIMES, sample=lambda use, time: time == "config.period")
+def a_long_time_is_outlasted(use, time):
+    level, name, old, new = TIMED[use]
+    text = variant(name, old, new.format(time), UNITS)
+    report = run_script(text, "--accept=disk-loss", levels=level).json
+    found = report[report["columns"][0]]["search"]["counterexample"]
+    assert_equal(found["operations"], 2)
+    assert TIMES[time] <= found["steps"][-1]["at_us"] / 1e6 <= 2.1 * TIMES[time], found
+    assert " violates " in Compare(*shlex.split(found["replay"])[2:], files={"w.lua": text}).text
+
+
+@case(["cp", "ap-local"])
+def a_skipped_wait_expires_a_key_on_time(level):
+    text = """operation("set", 1, function() db.call("SET", "k", 1, "EX", 30 * 86400) end)
+        query("get", 1, function() db.call("TTL", "k") end)""" + HOLDS
+    steps = "run:o1:u1:n1,wait:t2591900000,run:o2:u2:n2,wait:t101000,run:o2:u2:n2"
+    run = Compare("--workload=w.lua", f"--levels={level}", f"--replay={steps}",
+                  files={"w.lua": text})
+    assert_equal(re.findall(r"TTL k -> (\S+)", run.text), ["100", "-2"])
+
+
+def quota(limit, check, amount="1", initial=0):
+    return UNITS + f"""
+        setup(function() db.call("INCRBY", "n", {initial}); db.call("SET", "limit", {limit}) end)
+        operation("use", 1, function(op)
+          op.amount = {amount}
+          return {check}
+        end)
+        invariant("within the limit", function(ops)
+          local left = db.call("GET", "limit") + 0
+          for _, op in ipairs(ops) do left = left - (op.ok and op.amount or 0) end
+          return left >= 0
+        end)"""
+
+
+ADD = 'db.call("INCRBY", "n", op.amount) <= '
+QUOTAS = {
+    "literal": ("200000", ADD + "200000", 0),
+    "variable": ("config.quota", ADD + "config.quota", 0),
+    "stored": ('"2" .. "00000"', ADD + 'db.call("GET", "limit") + 0', 0),
+    "falling": ('"2" .. "00000"', 'db.call("DECRBY", "n", op.amount) >= 0', '"2" .. "00000"'),
+}
+
+
+@case(QUOTAS, sample=lambda name: name == "stored")
+def a_large_count_is_reached_or_reported(name):
+    limit, check, initial = QUOTAS[name]
+    run = run_script(quota(limit, check, "math.random(500)", initial), "--accept=disk-loss")
+    assert run.json["ap"]["search"]["counterexample"], run.text
+    run = run_script(quota(limit, check, "1", initial), "--accept=disk-loss")
+    assert {"count": 200_000, "operation": "use"} in run.json["ap"]["search"]["unreached"]
+    for text in run.text, run.file(".html"), str(run.json["decision"]):
+        assert all(part in " ".join(text.split()) for part in ("MAY BE UNSAFE", "200000 repet"))
+
+
+@case
+def other_unreached_limits_are_reported():
+    def unreached(body):
+        text = f'local KEYS = 1e6 operation("a", 1, function(op) {body} end)' + HOLDS
+        return run_script(text, "--accept=disk-loss").json["ap"]["search"]["unreached"]
+
+    assert_equal(unreached('db.call("SETEX", "k", 1e9, 1)'), [{"seconds": 1e9, "operation": None}])
+    assert_equal(unreached('return db.call("INCR", math.floor(op.start)) <= 1500'),
+                 [{"count": 1500, "operation": "a"}])
+    assert_equal(unreached('db.call("INCR", math.random(KEYS)) db.call("EXPIRE", 1, 50000)'), [])
+    text = ('[[data]]\ntype = "bounded"\nkeys = 2\ninitial = 1000000\nmix.decrement = 1\n'
+            'invariant.rule = "non-negative"\n')
+    report = Compare("--workload=w.toml", "--levels=ap-local", "--trials=20", *SHORT,
+                     files={"w.toml": text}).json
+    assert "1000000 repetitions" in report["decision"]["warnings"][0]
+
+
+@case
+def a_failover_is_told():
+    text = Compare("--workload=usernames", "--levels=ap-local",
+                   "--replay=kill:n1,run:o1:u1:n1").text
+    assert "at n1 and fails over to n2: ok" in text and "at n2: GET user/" in text, text
+
+
+@case
+def a_ranking_without_writes_is_stated():
+    text = WRITE + 'query("read", 1e6, function() db.call("GET", "k/1") end)' + HOLDS
+    assert "No write was measured" in run_script(text).json["decision"]["warnings"][0]
+    assert answer_of(run_script(text, trials=0).json) is None
+    assert not run_script(WRITE + HOLDS).json["decision"]["warnings"]
 
 
 @case
@@ -120,11 +231,26 @@ def an_operation_that_never_ran_prevents_an_answer():
     assert decision["column"] is None and '"refund" never ran' in decision["text"], decision
 
 
-@case
-def a_rare_refused_command_excludes_the_level():
-    rare = 'operation("lock", 1e-6, function() db.call("SETNX", "k/2", 1) end)'
-    run = run_script(WRITE + rare + HOLDS, levels="cp,ap-local")
+REFUSED = {"SETNX": 'db.call("SETNX", "k/2", 1)', "XADD": 'db.call("XADD", "k/2", "*", "f", 1)',
+           "SET": 'db.multi { { "INCR", "k/3" }, { "SET", "k/2", 1, "NX" } }'}
+
+
+@case(REFUSED, [1, 1e-6], sample=lambda _, weight: weight < 1)
+def a_refused_command_excludes_the_level(command, weight):
+    lock = f'operation("lock", {weight}, function() {REFUSED[command]} end)'
+    run = run_script(WRITE + lock + HOLDS, levels="cp,ap-local")
     assert answer_of(run.json) == "cp" and 'AP local cannot run "lock"' in run.text, run.text
+    assert f"{command} k/2 " in run.json["decision"]["rejected"][0]["reason"], run.text
+
+
+@case
+def a_refused_set_up_excludes_the_level():
+    script = """db.call("EVAL", "return redis.call('SET', KEYS[1], 1)", 1, "k/2")"""
+    for call in (*REFUSED.values(), script):
+        run = run_script(f"setup(function() {call} end)" + WRITE + HOLDS, levels="cp,ap-local",
+                         trials=10)
+        assert answer_of(run.json) == "cp" and "cannot run the set-up" in run.text, run.text
+        assert " k/2" in run.json["decision"]["rejected"][0]["reason"], run.text
 
 
 @case
