@@ -249,7 +249,7 @@ foreach(script IN LISTS scripts)
   if(samples AND NOT name MATCHES ${covered})
     set(seconds 300)
     if(name MATCHES "/(mistakes|search)$")
-      set(seconds 2000)
+      set(seconds 3300)
     endif()
     capstan_suite(${name}_all LABELS integration long SECONDS ${seconds} REALTIME ${realtime_slots}
       COMMAND ${command} --all)

@@ -97,7 +97,7 @@ void add_outcome_rows(const WorkloadReport& report, DeploymentTable& table) {
   table.count("served by another node", &WorkloadFigures::served_elsewhere);
   table.count("keys read", [](const auto& f) { return f.stale.reads; });
   table.count("  stale reads", [](const auto& f) { return f.stale.stale; });
-  CompletionCounts WorkloadFigures::*counts = &WorkloadFigures::writes;
+  CompletionCounts WorkloadFigures::* counts = &WorkloadFigures::writes;
   const auto completed = [&](const std::string& label, Completion completion) {
     const auto count = [&](const auto& f) { return (f.*counts).of(completion); };
     const bool is_special = completion == Completion::kDeclined ||
