@@ -70,7 +70,7 @@ std::string gap_in_search(const WorkloadReport& report, const WorkloadFigures& c
     const auto measured = column.measured.find(op.type.name);
     const bool can_write =
         !op.type.is_query && measured != column.measured.end() && measured->second;
-    if (op.type.is_enabled && (can_write ? op.wrote : op.completed) == 0)
+    if (op.type.is_enabled && (can_write ? op.wrote : op.wrote + op.completed) == 0)
       missing.push_back('"' + op.type.name + '"');
   }
   return missing.empty() ? "" : node::listed(missing) + " never ran to completion in the search";
@@ -221,12 +221,20 @@ Decision decide(const WorkloadReport& report) {
     if (const std::string gap = gap_in_search(report, *choice); !gap.empty()) {
       decision.text =
           "These runs give no answer, because " + gap + " at " + choice->deployment.label() + '.';
+      if (choice->search->coverage.undecided == 0)
+        decision.text += " If it always declines, add initial data that lets it succeed.";
       decision.ties.clear();
       return decision;
     }
     const Coverage& coverage = choice->search->coverage;
     trials = " and in " + std::to_string(coverage.trials - coverage.undecided) +
              " trials that tried to break it";
+    for (const OperationCoverage& op : coverage.operations) {
+      if (op.type.is_enabled && op.completed == 0)
+        decision.warnings.push_back('"' + op.type.name +
+                                    "\" always declined in the search, so its success is untested. "
+                                    "Add initial data that lets it succeed.");
+    }
     if (!coverage.unreached.empty()) {
       trials += ", but it MAY BE UNSAFE beyond the bounds of the search";
       decision.warnings.push_back(unreached_warning(coverage));

@@ -231,9 +231,7 @@ std::string unreached_warning(const Coverage& coverage) {
     if (kind == UnreachedLimit::Kind::kSeconds) {
       parts.push_back("a time of " + long_time_text(static_cast<double>(value)));
     } else {
-      parts.push_back(operation.empty() ? "a count of " + std::to_string(value)
-                                        : "about " + std::to_string(value) + " repetitions of \"" +
-                                              operation + '"');
+      parts.push_back("about " + std::to_string(value) + " repetitions of \"" + operation + '"');
     }
   }
   if (parts.empty()) return "";

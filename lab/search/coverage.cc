@@ -47,7 +47,7 @@ void Coverage::add(const SearchTrial& trial, const TrialRecord& result) {
     most_repetitions = std::max(most_repetitions, op.repetition + 1);
     if (op.served() && wrote) ++counts.wrote;
     if (op.served() && !op.accesses.empty() &&
-        (wrote || counts.type.is_query || op.completion == Completion::kAcknowledged))
+        (counts.type.is_query || op.completion == Completion::kAcknowledged))
       ++counts.completed;
     prefixes.add(op.accesses, op.sends_eval);
     has_uncounted_writes |= std::ranges::count(op.accesses, OpKind::kUpdate, &KeyAccess::kind) > 0;

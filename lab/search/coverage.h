@@ -22,7 +22,7 @@ inline constexpr std::array<std::string_view, 3> kRaces = {"across_partition", "
 struct OperationCoverage {
   OperationType type = {};
   std::uint64_t started = 0;
-  // It was served and sent a request. Unless it is a query, it also wrote or did not decline.
+  // It was served and sent a request. Unless it is a query, it did not decline.
   std::uint64_t completed = 0;
   std::uint64_t wrote = 0;
 };
@@ -32,7 +32,7 @@ struct UnreachedLimit {
   enum class Kind : std::uint8_t { kCount, kSeconds };
   Kind kind = Kind::kCount;
   std::int64_t value = 0;
-  std::string operation = {};  // that would have to repeat `value` times; empty: unknown
+  std::string operation = {};  // of a count: it would have to repeat `value` times
 };
 
 struct Coverage {

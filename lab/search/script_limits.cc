@@ -113,7 +113,9 @@ std::set<std::int64_t> ScriptLimits::counts(std::uint32_t type) const {
   std::set<std::int64_t> found;
   if (stocks_.contains(type)) found.insert(stocks_.at(type));
   for (const double number : numbers(type)) {
-    if (seen(type).is_counting && !is_time(number)) found.insert(std::llround(number));
+    // Another operation may count the writes, although their own replies stay the same.
+    if (source_.compared.contains(number) || (seen(type).is_counting && !is_time(number)))
+      found.insert(std::llround(number));
   }
   found.erase(found.begin(), found.lower_bound(3));
   return found;
@@ -139,13 +141,6 @@ std::map<std::int64_t, std::int64_t> ScriptLimits::repetitions_to_limits(Repetit
     }
   }
   return found;
-}
-
-std::int64_t ScriptLimits::unattributed_count() const {
-  if (source_.compared.empty() ||
-      std::ranges::any_of(by_type_ | std::views::values, &Seen::is_counting))
-    return 0;
-  return std::llround(std::min(*source_.compared.rbegin(), 1e15));
 }
 
 std::set<Micros> ScriptLimits::times(std::uint32_t type) const {

@@ -36,8 +36,6 @@ class ScriptLimits {
   // Extrapolates the counters in the replies of a probe. Returns the repetitions that the slowest
   // one needs to reach each possible limit, or nothing if the replies show no counter.
   std::map<std::int64_t, std::int64_t> repetitions_to_limits(Repetitions probe) const;
-  // The largest count that the script compares with, unless counts() covers it; otherwise 0.
-  std::int64_t unattributed_count() const;
 
   bool reads_time() const { return source_.reads_time; }
   // The TTLs that the operation sets, and the periods of the script.

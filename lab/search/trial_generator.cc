@@ -257,6 +257,17 @@ class TrialGenerator::Builder {
     finish();
   }
 
+  // The only copy of a write is lost, and no later write hides that.
+  void lose_write() {
+    prepare(from_.corpus_.simplest(first_.op.type));
+    isolate();
+    if (!from_.space_.moves_users) first_.op.user = hit_;
+    place({.kind = kRun, .op = first_.op}, hit_);
+    collider_.add(first_.op);
+    restart(kWipe, {hit_});
+    add_queries(other_);
+  }
+
   // Shows how the replies change when an operation repeats.
   void probe(const Series& series) {
     prepare(series.sample);
@@ -292,6 +303,36 @@ class TrialGenerator::Builder {
       place(step, node);
     }
     add_queries(other_);
+  }
+
+  // One operation reaches a limit, and another one that tests it runs at several nodes.
+  void use_at_limit(const Series& series, std::uint32_t type, std::optional<Risk> risk) {
+    const TrialStep step = approach(series, series.count + 1);
+    if (risk) isolate();
+    if (risk == Risk::kPartition) wait_for_election();
+    for (const std::uint32_t node : order_) {
+      follow(step, type, node, !series.varies_user && (risk || node == hit_));
+      if (!risk && node != other_) trial_.back().kind = kStart;
+      if (risk == Risk::kDiskLoss && node == hit_) restart(kWipe, {hit_});
+    }
+    for (const std::uint32_t query : from_.types_) {
+      if (from_.space_.types[query].is_query) follow(step, query, hit_, !series.varies_user);
+    }
+  }
+
+  // One operation crosses a limit, and another one tests it at a node that misses the last writes.
+  void miss_limit(const Series& series, std::uint32_t type) {
+    TrialStep step = approach(series, series.count - 2);
+    isolate();
+    wait_for_election();
+    for (int i = 0; i < 3; ++i) {
+      step.op.user = (step.op.user + step.repeat * step.user_stride) % from_.space_.users;
+      continue_series(step);
+      step.repeat = 1;
+      place(step, other_);
+      follow(step, type, hit_, !series.varies_user);
+    }
+    follow(step, type, other_, !series.varies_user);
   }
 
   // A write meets a fault, and every operation follows when the time has passed.
@@ -441,6 +482,21 @@ class TrialGenerator::Builder {
     if (series.varies_draw && step.op.draws.size() > 1) step.op.draws.back().advances = true;
     collider_.add(step.op);
     return step;
+  }
+  TrialStep approach(const Series& series, std::int64_t count) {
+    prepare(series.sample);
+    TrialStep step = series_step(series, count);
+    if (!from_.space_.moves_users) step.op.user = other_;
+    place(step, from_.plan_.leader.value_or(0));
+    settle();
+    return step;
+  }
+  // Runs an operation with the draws of the model.
+  void follow(const TrialStep& model, std::uint32_t type, std::uint32_t node, bool shares_user) {
+    TrialStep step{.kind = kRun, .op = from_.corpus_.simplest(type).op};
+    copy_draws(model.op.draws, step.op.draws);
+    step.op.user = shares_user ? model.op.user : node;
+    place(step, node);
   }
   static void continue_series(TrialStep& step) {
     for (Draw& draw : step.op.draws) draw.value += draw.advances ? step.repeat : 0;
@@ -630,6 +686,7 @@ void TrialGenerator::run_directed(std::uint32_t index, std::uint32_t total, cons
   const auto run_at = [&](std::size_t percent, std::optional<Risk> risk) {
     if (index + 1 != percent * total / 100 || (risk && workload_.accepted.contains(*risk))) return;
     for (std::size_t writer = 0; writer < writers_.size(); ++writer) {
+      if (risk == Risk::kDiskLoss) run(directed(writer, &Builder::lose_write));
       aim_at_times(writer, risk, run);
       aim_at_counts(writer, risk, run);
     }
@@ -690,11 +747,13 @@ TrialGenerator::CountPlan TrialGenerator::plan_counts(std::size_t writer, const 
   }
   std::map<std::int64_t, Series, std::greater<>> extrapolated;  // by count
   for (const Series& series : fastest | std::views::values) {
-    const bool is_planned = std::ranges::any_of(
+    const auto planned = std::ranges::find_if(
         plan.races, [&](const Series& race) { return std::abs(race.count - series.count) <= 1; });
     if (series.count > most) {
       plan.unreached.insert(series.count);
-    } else if (series.count >= 3 && !is_planned) {
+    } else if (planned != plan.races.end()) {
+      *planned = {series.sample, planned->count, series.varies_user, series.varies_draw};
+    } else if (series.count >= 3) {
       extrapolated[series.count] = series;
     }
   }
@@ -719,6 +778,18 @@ void TrialGenerator::aim_at_counts(std::size_t writer, std::optional<Risk> risk,
     if (falls_short || result.kind == TrialRecord::Kind::kUndecided)
       plan.unreached.insert(series.count);
   }
+  for (const Series& series : plan.races) {
+    const auto attempt = [&](auto pattern, const auto&... arguments) {
+      if (run(directed(writer, pattern, series, arguments...)).kind ==
+          TrialRecord::Kind::kUndecided)
+        plan.unreached.insert(series.count);
+    };
+    for (const std::uint32_t type : types_) {
+      if (type == writers_[writer] || workload_.script.empty()) continue;
+      if (risk == Risk::kPartition) attempt(&Builder::miss_limit, type);
+      if (!space_.types[type].is_query) attempt(&Builder::use_at_limit, type, risk);
+    }
+  }
 }
 
 std::vector<UnreachedLimit> TrialGenerator::unreached() const {
@@ -728,8 +799,6 @@ std::vector<UnreachedLimit> TrialGenerator::unreached() const {
     for (const std::int64_t count : plan.unreached | std::views::reverse | std::views::take(3))
       all.push_back({kCount, count, space_.types[writers_[writer]].name});
   }
-  if (const std::int64_t count = limits_.unattributed_count(); count > kTrialCountMax)
-    all.push_back({kCount, count});
   if (const std::int64_t seconds = limits_.time_beyond_bound(); seconds > 0)
     all.push_back({kSeconds, seconds});
   return all;

@@ -229,6 +229,8 @@ def an_operation_that_never_ran_prevents_an_answer():
           db.call("DEL", "k/1")
         end)""").json["decision"]
     assert decision["column"] is None and '"refund" never ran' in decision["text"], decision
+    text = 'operation("deny", 1, function() db.call("INCR", "n") return false end)' + HOLDS
+    assert '"deny" always declined' in run_script(text).json["decision"]["warnings"][0]
 
 
 REFUSED = {"SETNX": 'db.call("SETNX", "k/2", 1)', "XADD": 'db.call("XADD", "k/2", "*", "f", 1)',
