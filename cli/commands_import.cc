@@ -13,6 +13,7 @@
 #include "ap/engine/import_source.h"
 #include "ap/wire/packed.h"
 #include "cli/cli.h"
+#include "node/config/progress_meter.h"
 #include "node/server/entropy.h"
 #include "node/server/offline_backup.h"
 
@@ -101,8 +102,12 @@ class StoreImporter {
     const std::uint64_t conflicts_before = state_.conflicts;
     bool accepted = true;
     if (!state_.held.covers(source.writes())) {
-      const Status read = source.each_request(
-          entropy(), [&](const ImportRequest& request) { return accepted = send(request); });
+      ProgressMeter progress(cli_.quiet() || cli_.json() ? "" : "importing");
+      std::uint64_t bytes = 0;
+      const Status read = source.each_request(entropy(), [&](const ImportRequest& request) {
+        progress.update(bytes += request.bytes.size(), 0);
+        return accepted = send(request);
+      });
       if (!read) return failed("the store cannot be read: " + read.error().context);
       if (!accepted) return failed(refusal_);
     }
@@ -221,6 +226,16 @@ int import_writes_command(Cli& cli) {
                      ", and the endpoint to " + id_text(keyspaces->reply.header.cluster) +
                      ". Nothing changed.");
   }
+  // Clusters with the same flags have the same ID.
+  const auto answer = cli.get("/api/v1/status");
+  if (!answer) return answer.error();
+  const StatusResult* status = status_in(answer->reply.body);
+  if (status == nullptr) return cli.refuse(*answer, true);
+  const std::string founding = directory.founding_id();
+  if (!founding.empty() && !status->founding_id.empty() && founding != status->founding_id) {
+    return cli.usage(path + " belongs to the cluster with the founding ID " + founding +
+                     ", and the endpoint to " + status->founding_id + ". Nothing changed.");
+  }
   const std::vector<std::string> warnings = import_warnings(path, manifest);
   int code = warnings.empty() ? kExitDone : kExitNo;
   nlohmann::json stores = nlohmann::json::array();
@@ -228,6 +243,9 @@ int import_writes_command(Cli& cli) {
     if (manifest.stores[i].id == kRaftGroup) continue;
     const auto store =
         StoreImporter(cli, keyspaces->result().rules, manifest.stores[i]).run(*snapshot->rows[i]);
+    if (!store && store.error() == kExitUnknown) {
+      cli.complain("It is safe to run capstan import-writes again, at any member.");
+    }
     if (!store) return store.error();
     print_import(cli, *store);
     if (store->outcome == Outcome::kFailed) code = std::max<int>(code, kExitNo);

@@ -61,9 +61,10 @@ void MemberRemovals::tick() {
   for (std::shared_ptr<Removal>& removal : std::exchange(removals_, {})) {
     if (std::optional<Reply> reply = advance(removal)) {
       if (reply->outcome == Outcome::kOk && !reply->detail.empty()) {
+        reply->detail +=
+            ". Its data directory may hold the only copy; recover them with capstan import-writes";
         trace(Level::kWarn, "removed_unreachable", reply->detail);  // etcdctl prints no detail
-        warning_ = reply->detail +
-                   ". Its data directory may hold the only copy; see capstan help import-writes";
+        warning_ = reply->detail;
       }
       removal->answer(*std::move(reply));
     } else {

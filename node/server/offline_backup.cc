@@ -17,10 +17,13 @@
 #include "datatypes/element.h"
 #include "net/script/interpreter.h"
 #include "node/config/exit_codes.h"
+#include "node/lifecycle/lifecycle_formats.h"
 #include "node/machine/orphan_report.h"
 #include "node/machine/stores.h"
 #include "node/server/recovered.h"
 #include "node/server/store_repair.h"
+#include "node/startup/node_files.h"
+#include "node/startup/state_file.h"
 
 namespace capstan::node {
 namespace {
@@ -85,6 +88,10 @@ Result<NodeSnapshot> OfflineBackup::snapshot() {
   Result<std::unique_ptr<Directory>> root = open_directory(path_, false);
   if (!root) return fail(ErrorCode::kIo, "cannot open the data directory: " + root.error().context);
   Result<Identity> identity = load_identity(**root);
+  if (!identity && identity.error().code == ErrorCode::kNotFound) {
+    return failed(
+        {ErrorCode::kIo, path_ + " is not a data directory: " + identity.error().context});
+  }
   if (!identity) return failed({ErrorCode::kIo, path_ + ": " + identity.error().context});
   identity_ = *std::move(identity);
   snapshot_.manifest = {
@@ -98,6 +105,13 @@ Result<NodeSnapshot> OfflineBackup::snapshot() {
   if (!added) return failed(added.error());
   std::ranges::copy(omitted, std::back_inserter(snapshot_.manifest.warnings));
   return std::move(snapshot_);
+}
+
+std::string OfflineBackup::founding_id() const {
+  const SavedBytes saved = open_state_file(path_, kLifecycleFile, identity_.node);
+  const auto record = saved.bytes ? decode_lifecycle_record(*saved.bytes) : std::nullopt;
+  if (!record || !record->founding || record->founding->id == 0) return "";
+  return id_text(ClusterId{record->founding->id});
 }
 
 void OfflineBackup::warn(GroupId id, const std::string& text) {
@@ -116,6 +130,10 @@ Result<DataDir*> OfflineBackup::open(GroupId id) {
   options.segment_bytes = kWalSegmentBytesKeyspace;
   options.salvages = true;
   Result<DataDir> data = open_data_dir(options);
+  if (!data && data.error().code == ErrorCode::kBusy) {
+    return fail(ErrorCode::kIo, "the data directory " + options.path +
+                                    " is in use by another process; stop it first");
+  }
   if (!data) return fail(ErrorCode::kIo, options.path + ": " + data.error().context);
   if (const auto& gap = data->log.impaired) {
     warn(id, "has a corrupted WAL, so recent writes may be missing (" + gap->why + ").");

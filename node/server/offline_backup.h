@@ -28,6 +28,8 @@ class OfflineBackup {
   // ends the process with an error message.
   Result<NodeSnapshot> snapshot();
   std::uint64_t replayed_entries() const { return replayed_entries_; }
+  // After snapshot(): the ID as the status gives it, or "" if the directory has none.
+  std::string founding_id() const;
 
  private:
   std::string directory(GroupId id) const { return store_directory(path_, snapshot_.manifest, id); }

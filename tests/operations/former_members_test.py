@@ -94,6 +94,21 @@ def import_names_what_it_cannot_merge(cluster):
     assert_equal(run(n1, "", "GET a/k; GET plain"), [None, "v"])
 
 
+@cluster_case(on=DEFAULT_AP)
+def import_refuses_an_earlier_cluster_with_the_same_flags(cluster):
+    n1, _, n3 = cluster.nodes
+    isolate(cluster, n3)
+    n3.redis("SET", "k", "v")
+    cluster.kill()
+    directory = n3.copy_data()
+    for node in cluster.nodes:
+        node.wipe()
+    cluster.start()
+    done = n1.cli("import-writes", directory, check=False)
+    assert done.returncode == 2 and "founding ID" in done.stderr, done
+    assert_equal(n1.redis("GET", "k"), None)
+
+
 @cluster_case(AP_PLACEMENTS, sample=lambda placement: placement == DEFAULT_AP)
 def removal_waits_for_an_explicit_timeout(cluster, placement):
     n1, _, n3 = cluster.nodes
@@ -113,7 +128,7 @@ def removal_gives_up_after_the_timeout(cluster):
     n3.kill()
     start = time.monotonic()
     done = n1.cli("members", "remove", "n3", "--confirm=n3", "--timeout=4s")
-    assert time.monotonic() - start >= 4 and "lost" in done.stdout, done
+    assert time.monotonic() - start >= 4 and "capstan import-writes" in done.stdout, done
 
 
 main()
