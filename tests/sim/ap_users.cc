@@ -74,7 +74,8 @@ void ApUsers::carry_out(int node, AuthRequest request, std::function<void(const 
   if (!cluster_.node(node).running()) return;
   cluster_.node(node).post([this, node, request, then = std::move(then)](node::Machine& machine) {
     // The checks need the version vector at the moment when the change runs.
-    if (machine.access().may_delay() || waits_for_fill(machine) || !machine.ap_engine()->idle()) {
+    if (machine.access().may_delay() || waits_for_fill(machine) || !machine.ap_engine()->idle() ||
+        machine.ap_engine()->fingerprint().merges_sync) {
       return cluster_.world.after(kTick, [this, node, request, then] {
         if (!stopped_) carry_out(node, request, then);
       });
