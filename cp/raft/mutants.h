@@ -83,6 +83,7 @@ enum class Mutant {
   kJoinerImpairsFounder = 101,    // a founder gives up its vote to a peer that does not know it
   kVoteBeforeHello = 102,         // an old copy votes before a peer can tell it of its rollback
   kRefilledGapImpairs = 103,      // a restart takes a refilled gap of the WAL for new damage
+  kRelayedIncarnationIgnored = 104,  // only a peer that has met an incarnation reveals its loss
 };
 
 struct Mutants {

@@ -27,12 +27,20 @@ void Raft::check_rollback(MemberId from, Term term, const Hello& hello) {
   // A later leader may have replaced acknowledged entries that were not committed.
   const bool lost_entries = counts() && term >= hard_.term && hello.yours.life == hard_.life &&
                             hello.acknowledged > log_.last_index();
-  if (!lost_entries && !hard_.marks.is_rolled_back(hard_.life, log_.last_index(), hello.yours)) {
+  // The peer can also know a later incarnation from a leader. It then ignores the replies of this
+  // one.
+  const Actor* listed = find_life(hello.roll, options_.self);
+  const bool is_superseded = listed != nullptr && listed->node == hard_.life.node &&
+                             *listed > hard_.life &&
+                             !Mutants::on(Mutant::kRelayedIncarnationIgnored);
+  if (!lost_entries && !is_superseded &&
+      !hard_.marks.is_rolled_back(hard_.life, log_.last_index(), hello.yours)) {
     return;
   }
 
-  const Incarnation lowest = std::max(
-      {options_.life.incarnation, hard_.life.incarnation + 1, hello.yours.life.incarnation + 1});
+  const Incarnation lowest =
+      std::max({options_.life.incarnation, hard_.life.incarnation + 1,
+                hello.yours.life.incarnation + 1, is_superseded ? listed->incarnation + 1 : 0});
   hard_.life.incarnation = recovery_incarnation(lowest, options_.start_nonce);
   // Every quorum of two voters includes the other one, which holds all committed entries. It could
   // not restore this member alone. A new term makes it forget the lost acknowledgements.

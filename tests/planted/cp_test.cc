@@ -50,6 +50,7 @@ TEST_CASE("mutants: a member that forgets a peer's replaced disk is caught") {
 
 TEST_CASE("mutants: a member that reuses a forgotten incarnation is caught") {
   check_caught(cp::Mutant::kIncarnationReused, reused_copy_gets_new_incarnations);
+  check_caught(cp::Mutant::kRelayedIncarnationIgnored, relayed_incarnation_is_superseded);
 }
 
 TEST_CASE("mutants: a witness that reports an applied write as failed is caught") {

@@ -1,4 +1,4 @@
-// A scenario with one old copy that is started twice. The mutant tests run it too.
+// Scenarios with one old copy that is started twice. The mutant tests run them too.
 #pragma once
 
 #include <doctest/doctest.h>
@@ -32,6 +32,24 @@ inline bool reused_copy_gets_new_incarnations() {
     cluster.crash(peer);
   }
   return incarnations.size() == 2;
+}
+
+// A follower has learned a member's incarnation from a leader. The leader and the member have both
+// lost it since. Returns true if the member's replies count once that follower leads.
+inline bool relayed_incarnation_is_superseded() {
+  CpCluster cluster(3);
+  const int first = cluster.elect(), copied = first % 3 + 1, second = copied % 3 + 1;
+  cluster.run(20);
+  cp::Heartbeat heartbeat;
+  heartbeat.restoring = CpCluster::id(copied);
+  heartbeat.life = cluster.engine(copied).raft().hard_state().life;
+  heartbeat.life.incarnation += 1000;
+  cluster.inject(first, second, {cluster.engine(first).raft().term(), heartbeat});
+  cluster.run(100);
+  REQUIRE(cluster.ask(first, MoveLeaderRequest{CpCluster::id(second)}).outcome == Outcome::kOk);
+  cluster.run(100);
+  cluster.crash(first);
+  return cluster.put_now(second, "k", "v").outcome == Outcome::kOk;
 }
 
 }  // namespace capstan::test

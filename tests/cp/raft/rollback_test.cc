@@ -80,6 +80,7 @@ TEST_CASE("rollback: a copy does not elect a member that lacks committed writes"
 
 TEST_CASE("rollback: a copy that is used twice recovers in two different incarnations") {
   CHECK(test::reused_copy_gets_new_incarnations());
+  CHECK(test::relayed_incarnation_is_superseded());
 }
 
 TEST_CASE("rollback: a disk that returns after its replacement does not vote at once") {
