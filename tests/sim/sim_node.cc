@@ -135,7 +135,10 @@ node::StartAnswer SimNode::ask_cluster(const node::StartQuestion& question,
 void SimNode::tune_engine(EngineConfig& config) const {
   config.checkpoint_table_bytes = options_.checkpoint_bytes;
   config.checkpoint_interval = options_.checkpoint_interval;
-  config.sync_list_keys = options_.sync_list_keys;
+  // Listing one key per tick takes over ten seconds once the data has grown. Like a fault, that
+  // slowdown ends, here with the disks that are replaced long after the heal.
+  const bool is_slowed = !options_.replace || world_.now() < options_.chaos + 10 * kSecond;
+  if (is_slowed) config.sync_list_keys = options_.sync_list_keys;
   config.sync_deleted_keys = options_.sync_deleted_keys;
   config.sync_slice_bytes = options_.sync_slice_bytes;
   config.watch_all_max = options_.watch_all_max;
