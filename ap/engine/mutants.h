@@ -55,6 +55,7 @@ CAPSTAN_ENGINE_MUTANT(excluded_member_confirmed);  // a fenced replica votes for
 CAPSTAN_ENGINE_MUTANT(opening_peer_unreachable);   // a request does not wait for a peer's new store
 CAPSTAN_ENGINE_MUTANT(rebuilt_peer_awaited);       // it waits for a peer whose vote cannot count
 CAPSTAN_ENGINE_MUTANT(joiner_blocks_quorum);       // a joining member counts towards the total
+CAPSTAN_ENGINE_MUTANT(leavers_form_quorum);        // two leaving members outvote the staying one
 CAPSTAN_ENGINE_MUTANT(joiner_recovers_early);      // it counts although no quorum knows of its join
 CAPSTAN_ENGINE_MUTANT(rebuild_needs_all);          // one absent member keeps a rebuilt replica out
 CAPSTAN_ENGINE_MUTANT(rebuild_unannounced);        // the votes of its lost disk stay valid

@@ -51,12 +51,17 @@ bool Quorums::is_enough(ConsistencyLevel level, const auto& ballot_of) const {
   std::size_t in_favour = 0, against = unsettled_;
   ++(state_.rebuilt() || members_.standing() == Standing::kJoining ? against : in_favour);
   bool unanimous = true;
+  bool counts_leaver = in_favour == 1 && members_.standing() == Standing::kLeaving;
   for (const auto& [id, voter] : voters_) {
     const auto [confirms, intact] = ballot_of(id, voter);
     unanimous = unanimous && confirms;
     if (voter.joining && ignores_joiners()) continue;
     if (!confirms || !intact) ++against;
-    if (confirms && intact && !voter.joining) ++in_favour;
+    if (!confirms || !intact || voter.joining) continue;
+    const GroupMember* member = members_.group().find(id);
+    const bool leaves = member != nullptr && member->standing == Standing::kLeaving &&
+                        !mutants::leavers_form_quorum;
+    if (!leaves || !std::exchange(counts_leaver, true)) ++in_favour;  // Q6
   }
   return unanimous || (level == ConsistencyLevel::kQuorum && in_favour > against);
 }
@@ -93,6 +98,9 @@ std::optional<std::string> Quorums::shortage(ConsistencyLevel level) {
   if (level == ConsistencyLevel::kAll) return text;
   if (state_.rebuilt() || reaches_rebuilt_peer()) {
     text += ", and a rebuilt replica counts only after it has synced with an intact majority";
+  }
+  if (std::ranges::count(members_.group().all(), Standing::kLeaving, &GroupMember::standing) > 1) {
+    text += ", and only one leaving member counts";
   }
   if (unsettled_ > 0) text += ", and a removed member still counts towards the total";
   return text;

@@ -17,6 +17,8 @@
 //       membership and then a read at `quorum`.
 //   Q4  A removal is settled after a read at `quorum`.
 //   Q5  A new member counts as rebuilt when it has joined.
+//   Q6  At most one leaving member counts for a request. The others are neutral if they confirm,
+//       because the staying members may already have removed them all.
 //
 // A lost disk may have confirmed a write that is still in progress. A read at `all` includes the
 // origin of that write. A read at `quorum` may not, but by Q2 its voters can no longer confirm

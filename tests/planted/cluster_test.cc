@@ -309,6 +309,7 @@ TEST_CASE("cluster mutants: a replacement keeps the quorum, and quorums overlap"
   check_scenario_catches(ap::mutants::joiner_blocks_quorum,
                          [] { return dead_member_is_replaced(DefaultOf::kServe, true); });
   check_scenario_catches(ap::mutants::joiner_recovers_early, joins_are_hidden_from_a_quorum);
+  check_scenario_catches(ap::mutants::leavers_form_quorum, two_members_leave_at_once);
   check_scenario_catches(ap::mutants::rebuild_needs_all,
                          [] { return disks_are_replaced_at_quorum(5, 1); });
   check_scenario_catches(ap::mutants::rebuild_unannounced, lost_disk_has_confirmed);

@@ -44,6 +44,23 @@ inline std::string quorum_read_at(QuietCluster& world, int node) {
   return range == nullptr ? "refused" : range->count == 1 ? "found" : "stale";
 }
 
+// Two of three members leave at once, and lose contact with the third. They cannot know whether it
+// has removed them and confirms writes alone.
+inline std::string two_members_leave_at_once() {
+  QuietCluster world(Mode::kAp);
+  world.set_links(0, &Network::block);
+  for (const int number : {1, 2}) {
+    SimNode& node = world.cluster.node(number);
+    node.post([id = node.id()](const node::Machine& machine) {
+      const MemberChangeRequest removal{.action = MemberChangeRequest::Action::kRemove,
+                                        .member = id};
+      machine.groups().default_group().engine->submit(request_of(removal), [](const Reply&) {});
+    });
+  }
+  world.cluster.wait(200 * kMillisecond);
+  return quorum_read_at(world, 1) == "refused" ? "" : "the leaving members form a quorum";
+}
+
 // Node 2 misses an increment, and has the slower clock. Its client then overwrites the counter.
 inline std::string write_meets_lagging_replica() {
   QuietCluster world(Mode::kAp);

@@ -266,6 +266,10 @@ TEST_CASE("default keyspace: the write of an empty node that missed the switch i
   CHECK(std::get<ConflictsResult>(reply.body).conflicts.at(0).key == "a");
 }
 
+TEST_CASE("levels: leaving members form no quorum without a staying one") {
+  CHECK(two_members_leave_at_once() == "");
+}
+
 TEST_CASE("outcomes: a write can wait for its decision through an isolation") {
   CHECK(isolated_write_is_decided(true) == "");
   CHECK(isolated_write_is_decided(false) == "");
