@@ -73,7 +73,8 @@ def endpoints_of_two_clusters_are_reported(mode, kind):
         text = n1.status(n1, n2)
         assert re.search("10.0.0.1:2379.*10.0.0.2:2379.*different clusters", text), text
         assert "converged" not in text, text
-        assert "different clusters" in json.loads(n1.capstan("status --json", n1, n2))["warnings"][0]
+        reply = json.loads(n1.capstan("status --json", n1, n2))
+        assert "different clusters" in reply["warnings"][0], reply
 
 
 @case
@@ -163,7 +164,7 @@ def a_certificate_warns_for_its_last_30_days(flag):
         for read in (n1.log, n1.status):
             wait_for_text(read, f"{flag}.* expires on .*Replace")
         n1.wait_ready()
-        expiry = re.search(rf'\ncapstan_certificate_expiry_timestamp_seconds{{flag="{flag}"}} (\S+)',
+        expiry = re.search(rf'capstan_certificate_expiry_timestamp_seconds{{flag="{flag}"}} (\S+)',
                            n1.http("/metrics"))
         assert abs(float(expiry[1]) - time.time() - 29 * 86400) < 600, expiry
         network.issue(**{lifetime: 31})

@@ -6,6 +6,7 @@ from cluster import MODES, case, main, wait_until
 from hosts import CONFIG, DATA, ROOT, Network, wait_for_text
 
 STEP = re.compile(r"^n(\d)\$ (.*\n(?:> .*\n)*)((?:(?!n\d\$ ).*\n)*)", re.M)
+PROGRESS = r"(?m)^\w+: \d+ MiB.*\n"  # only a slow command prints it
 # The guide shows the output of a CP cluster.
 AP_TEXTS = {
     'mode = "cp"': 'mode = "ap"',
@@ -39,14 +40,29 @@ def output_pattern(shown):
     return f"(?s)^>{re.sub(pieces, translate, shown.rstrip())}$"
 
 
+def type_step(host, script, shown):
+    """Repeats a command until its output fits. An earlier unknown outcome may have been applied."""
+    outputs = []
+    patience = "CAPSTAN_TIMEOUT=50s " if re.match("capstan .*user", script) else ""  # for hashing
+
+    def fits():
+        outputs.append(re.sub(PROGRESS, "", host.sh(patience + script, check=False)))
+        applied = (any(output.startswith("unknown:") for output in outputs)
+                   and re.search("already exists|unknown member|has no user", outputs[-1]))
+        assert applied or re.search(output_pattern(shown), ">" + outputs[-1]), (
+            outputs[0], outputs[-1])
+        return True
+    wait_until(fits, f"{shown!r} from {script!r}")
+
+
 def type_page(network, text):
     config = re.search(r"```toml\n(.*?)```", text, re.S)[1]
     for number in range(1, 6):
-        network[number].write(CONFIG, config)
+        network[number].write(CONFIG, config + "election-timeout = 1000\n")  # see Network
     for block in re.findall(r"```console\n(.*?)```", text, re.S):
         for number, command, shown in STEP.findall(block):
             host, script = network[int(number)], command.replace("\n> ", "\n")
-            wait_for_text(lambda: ">" + host.sh(script, check=False), output_pattern(shown))
+            type_step(host, script, shown)
             if "systemctl stop" in command:
                 host.power_off()
 

@@ -56,7 +56,8 @@ class Namespaces:
         """Returns the standard output and error of a shell script."""
         done = subprocess.run([*self._enter, "sh", "-c", script], env=env or {"PATH": PATH},
                               stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, check=False,
-                              stderr=subprocess.STDOUT, errors="replace", timeout=DEADLINE)
+                              stderr=subprocess.STDOUT, errors="replace", timeout=DEADLINE,
+                              start_new_session=True)  # the scheduler shares CPU time by session
         if check and done.returncode != 0:
             raise Refused(f"exit code {done.returncode}: {done.stdout}")
         return done.stdout.rstrip()
@@ -201,7 +202,9 @@ class Network:
     """A context manager. `network[K]` is the host nK, which exists from its first use."""
 
     def __init__(self, mode, settings=None, debian=True):
-        self.mode, self.settings, self.debian = mode, dict(settings or {}), debian
+        self.mode, self.debian = mode, debian
+        # On a busy machine, the default timeout causes elections in the middle of a procedure.
+        self.settings = {"election-timeout": 1000} | (settings or {})
         self.names = [(f"n{number}", f"10.0.0.{number}") for number in NUMBERS]
         self.hosts = {}
 
@@ -220,7 +223,8 @@ class Network:
 
     def __exit__(self, _type, error, _traceback):
         for host in self.hosts.values() if error else []:
-            error.add_note("\n".join([f"---- server log of {host}", *host.log().splitlines()[-15:]]))
+            lines = host.log().splitlines()[-15:]
+            error.add_note("\n".join([f"---- server log of {host}", *lines]))
         self.cleanup.close()
 
     def __getitem__(self, number):
@@ -251,7 +255,7 @@ class Network:
     def enable_auth(self, *hosts):
         """Commands on these hosts log in as root:sesame from now on."""
         for command in ("user add root:sesame", "user grant root root", "auth enable"):
-            wait_for_text(lambda: hosts[0].capstan(command, check=False),
+            wait_for_text(lambda: hosts[0].capstan(f"{command} --timeout=50s", check=False),
                           "added|already exists|has the role|enabled")
         for host in hosts:
             host.sh("export CAPSTAN_USER=root:sesame")

@@ -164,7 +164,7 @@ def a_client_passes_over_a_silent_address_of_a_name():
 
 @case(MODES, sample=in_cp)
 def tls_peers_connect_at_a_round_trip_of_300_ms(mode):
-    with Network(mode) as network:
+    with Network(mode, {"election-timeout": None}) as network:
         network.enable_tls()
         network[3].delay(0.15)
         n1, _, n3 = network.found(wait=False)
@@ -183,7 +183,8 @@ def a_tls_node_joins_at_a_round_trip_of_300_ms(mode):
         n1.capstan("members add 10.0.0.3:2380")
         n3 = network[3]
         n3.delay(0.15)
-        n3.start({"initial-cluster-state": "existing", "listen-client-urls": "https://10.0.0.3:2379",
+        n3.start({"initial-cluster-state": "existing",
+                  "listen-client-urls": "https://10.0.0.3:2379",
                   "listen-peer-urls": "https://10.0.0.3:2380",
                   "initial-cluster": ",".join(f"{x}=https://{x.ip}:2380" for x in (n1, n2, n3))})
         network.wait_healthy(n1, n2, n3)
@@ -204,7 +205,7 @@ while True:
 
 @case(MODES, sample=in_cp)
 def tls_peers_connect_on_a_starved_cpu(mode):
-    with Network(mode) as network:
+    with Network(mode, {"election-timeout": None}) as network:
         network.enable_tls()
         network[2].power_off()
         hosts = network.found(2, wait=False)
