@@ -232,9 +232,11 @@ int import_writes_command(Cli& cli) {
   const StatusResult* status = status_in(answer->reply.body);
   if (status == nullptr) return cli.refuse(*answer, true);
   const std::string founding = directory.founding_id();
-  if (!founding.empty() && !status->founding_id.empty() && founding != status->founding_id) {
+  if (!founding.empty() && !status->lifecycle.founding_id.empty() &&
+      founding != status->lifecycle.founding_id) {
     return cli.usage(path + " belongs to the cluster with the founding ID " + founding +
-                     ", and the endpoint to " + status->founding_id + ". Nothing changed.");
+                     ", and the endpoint to " + status->lifecycle.founding_id +
+                     ". Nothing changed.");
   }
   const std::vector<std::string> warnings = import_warnings(path, manifest);
   int code = warnings.empty() ? kExitDone : kExitNo;
