@@ -113,8 +113,9 @@ std::set<std::int64_t> ScriptLimits::counts(std::uint32_t type) const {
   std::set<std::int64_t> found;
   if (stocks_.contains(type)) found.insert(stocks_.at(type));
   for (const double number : numbers(type)) {
+    const bool is_age = source_.reads_time && std::llround(number) % 3600 == 0;
     // Another operation may count the writes, although their own replies stay the same.
-    if (source_.compared.contains(number) || (seen(type).is_counting && !is_time(number)))
+    if (seen(type).is_counting ? !is_time(number) : source_.compared.contains(number) && !is_age)
       found.insert(std::llround(number));
   }
   found.erase(found.begin(), found.lower_bound(3));
