@@ -46,8 +46,6 @@ std::vector<std::string> words_after_flags(const node::Invocation& call) {
 node::Checked<ProgramOptions> program_options(const node::Invocation& call,
                                               const node::Parsed& flags) {
   ProgramOptions options{.command = words_after_flags(call)};
-  if (options.command.empty() && given_flag(flags, requires_program).empty())
-    return node::wrong("expected a command after --, as in: capstan compare -- pytest tests/");
   if (options.command.empty())
     return node::wrong(given_flag(flags, requires_program) + " requires -- COMMAND.");
   if (flags.words.size() > options.command.size()) return node::wrong(unexpected_argument(flags));
@@ -98,7 +96,12 @@ std::string program_report_name(const std::vector<std::string>& command) {
 }  // namespace
 
 bool names_program(const node::Invocation& call, const node::Parsed& flags) {
-  return std::ranges::count(call.args, "--") > 0 || !given_flag(flags, requires_program).empty();
+  if (!words_after_flags(call).empty() || !given_flag(flags, requires_program).empty()) return true;
+  // Earlier releases accept a trailing --, so it is no error.
+  if (std::ranges::count(call.args, "--") > 0) {
+    node::write_text(stderr, "warning: there is no command after --, so no program is compared.\n");
+  }
+  return false;
 }
 
 int compare_program(const node::Invocation& call, const node::Parsed& flags,

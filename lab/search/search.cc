@@ -44,7 +44,8 @@ std::expected<SearchResult, RunFailure> search_level(const Workload& workload,
   std::vector<std::int64_t> spent(known.size());
   for (std::size_t i = 0; i < variations && continues(); ++i) {
     const SearchTrial trial = generator.vary(known[i % known.size()]);
-    if ((spent[i % known.size()] += trial_cost(trial)) <= kKnownBudget) attempt(trial);
+    spent[i % known.size()] += trial_cost(trial);
+    if (spent[i % known.size()] <= kKnownBudget) attempt(trial);
   }
   for (std::uint32_t i = 0; i < total && !options.only_known && continues(); ++i) {
     if (options.on_progress) options.on_progress(i, total);

@@ -183,7 +183,7 @@ DataResult interpret(const ScriptCall& call, ScriptHost& host) {
     if (!host.has_written() && result.empty()) return {DataError{std::move(error)}};
     RespWriter(reply, call.protocol).error(error);
   }
-  result.insert(result.begin(), {std::move(reply)});
+  result.emplace(result.begin())->value = std::move(reply);
   return {std::move(result)};
 }
 

@@ -97,8 +97,8 @@ void RedisCalls::publish(const RespArgs& args, RespWriter& out) {
     return host_.abort(Reason::kLimitExceeded,
                        "refused: the script publishes more than the limit of 1 MiB. Not applied.");
   }
-  messages_.push_back({std::string(channel)});
-  messages_.push_back({std::string(payload)});
+  messages_.emplace_back().value.emplace<std::string>(channel);
+  messages_.emplace_back().value.emplace<std::string>(payload);
   out.number(0);
 }
 

@@ -200,7 +200,7 @@ def the_whole_process_group_ends(end):
 def unusable_arguments_are_refused():
     with socket.create_server((HOST, 0)) as taken:
         for arguments, message in {
-            "--": "expected a command after --",
+            "--workload=missing.lua --": "there is no command after --",
             "-- ./missing": "cannot run ./missing: No such file",
             "--program-timeout=1s": "--program-timeout requires -- COMMAND",
             "--workload=cart -- true": "--workload cannot be combined",
