@@ -84,6 +84,7 @@ enum class Mutant {
   kVoteBeforeHello = 102,         // an old copy votes before a peer can tell it of its rollback
   kRefilledGapImpairs = 103,      // a restart takes a refilled gap of the WAL for new damage
   kRelayedIncarnationIgnored = 104,  // only a peer that has met an incarnation reveals its loss
+  kDeposedLeaderKept = 105,          // a recovering member follows a silent leader forever
 };
 
 struct Mutants {

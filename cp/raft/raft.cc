@@ -201,6 +201,10 @@ void Raft::tick() {
   }
   const bool evidence = evidence_tick_ != 0 && tick_ >= evidence_tick_;
   if (!evidence && tick_ < timeout_tick_) return;
+  // A recovering member cannot campaign, but it must not keep forwarding to a deposed leader.
+  if (!counts() && !installing_ && leader_ && !Mutants::on(Mutant::kDeposedLeaderKept)) {
+    return become_follower(hard_.term, {});
+  }
   if (!counts() || installing_ || !may_campaign()) return draw_timeout();
   const bool lost_leader = evidence_tick_ != 0 && evidence_lasts_;
   campaign(true, false);

@@ -109,6 +109,8 @@ def a_lost_majority_is_explained(kind, size):
             host.wipe()
         for host in lost:
             host.start()
+        for host in lost:  # the status shows every node
+            wait_for_text(host.log, "lost its majority")
         for host in [n1, *lost] if kind == "cp" else lost:
             text = expect_everywhere(host, "lost its majority.*restore-backup --from-data-dir",
                                      "majority_lost")

@@ -62,6 +62,10 @@ TEST_CASE("mutants: a member that uses the replaced entries of its WAL is caught
   check_caught(cp::Mutant::kRefilledGapImpairs, recovered_member_keeps_vote);
 }
 
+TEST_CASE("mutants: a recovering member that keeps a deposed leader is caught") {
+  check_caught(cp::Mutant::kDeposedLeaderKept, empty_followers_give_up_their_leader);
+}
+
 TEST_CASE("mutants: an empty member that waits forever is caught") {
   check_caught(cp::Mutant::kDamagedFounderAwaited, forms_with_damaged_founder);
   check_caught(cp::Mutant::kFirstListRequired, [] {

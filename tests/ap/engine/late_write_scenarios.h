@@ -114,7 +114,8 @@ inline std::string late_writes_return(WayBack way, unsigned rebuilt) {
   return is_listed ? "" : "the discarded write is in no conflict log";
 }
 
-// The importing node and its only peer are old copies. They lack a delete that the store has collected.
+// The importing node and its only peer are old copies. They lack a delete that the store has
+// collected.
 inline std::string import_meets_old_copy() {
   EngineWorld world(3);
   world.put(0, "k", "v");

@@ -31,4 +31,21 @@ inline bool returning_disk_elects_nobody(CpCluster& cluster) {
   return nobody;
 }
 
+// Both followers return on empty disks before their leader steps down. Returns true if they then
+// refuse a write.
+inline bool empty_followers_give_up_their_leader() {
+  CpCluster cluster(3);
+  const int leader = cluster.elect(), first = leader % 3 + 1, second = first % 3 + 1;
+  cluster.put_now(leader, "k", "v");
+  for (const int member : {first, second}) cluster.crash(member);
+  for (const int member : {first, second}) {
+    cluster.wipe(member);
+    cluster.start(member);
+  }
+  REQUIRE(cluster.run_until([&] { return bool(cluster.engine(first).raft().leader()); }));
+  cluster.run(300);
+  return !cluster.engine(first).raft().leader() &&
+         cluster.put_now(first, "k", "w").outcome == Outcome::kFailed;
+}
+
 }  // namespace capstan::test
