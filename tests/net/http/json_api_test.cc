@@ -31,6 +31,7 @@ void make_valid(KeyspaceRequest& r) {
 void make_valid(FatesRequest& r) {
   for (WriteRange& w : r.writes) w = {w.actor, {w.after.value / 2}, {w.upto.value / 2}};
 }
+void make_valid(ImportRequest& r) { r.number /= 2; }
 void make_valid(TxnRequest& r) {
   for (auto* ops : {&r.success, &r.failure}) {
     std::erase_if(*ops, [](const RequestOp& op) { return op.op.index() == 0; });
@@ -89,7 +90,8 @@ TEST_CASE("api: a field nobody knows or of the wrong kind is named in the error"
         "keyspace_drop, keyspace_switch, keyspaces, keyspace_orphans, keyspace_merge_orphans, "
         "keyspace_drop_orphans, keyspace_obstacles, keyspace_certificates, keyspace_configure, "
         "range, "
-        "outcome, explain, episodes, fates, authenticate, auth_enable, auth_disable, user_add, "
+        "outcome, explain, episodes, fates, import, authenticate, auth_enable, auth_disable, "
+        "user_add, "
         "user_delete, "
         "user_password, "
         "user_grant, user_revoke, role_add, role_delete, role_grant, role_revoke, auth_status, "
