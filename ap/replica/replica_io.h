@@ -47,8 +47,8 @@ struct ReplicaOptions {
   std::size_t slice_bytes = kSyncSliceBytes;
   // A sync asks for no more while the table holds more than this for the next checkpoint.
   std::size_t table_bytes_max = kCheckpointTableBytes + kCheckpointTableBytes / 4;
-  std::size_t list_keys_max = kSyncListKeys;         // of a full join's list read in one turn
-  std::size_t push_all_max = kDirectPushMembersMax;  // members; of more, some pass deltas on
+  std::size_t list_keys_max = kSyncListKeys;            // of a full join's list read in one turn
+  std::size_t push_all_max = kDirectPushMembersMax;     // members; of more, some pass deltas on
   std::size_t deleted_keys_max = kCollectedDeletesMax;  // that a full sync lists
   std::uint64_t seed = 0;
   // Decides which formats the replica may write.

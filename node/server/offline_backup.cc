@@ -30,8 +30,7 @@ namespace {
 
 std::function<void(const Error&)> exit_on_read_error(std::string path) {
   return [path = std::move(path)](const Error& error) {
-    std::fprintf(stderr, "capstan: %s cannot be read: %s\n", path.c_str(),
-                 error.context.c_str());
+    std::fprintf(stderr, "capstan: %s cannot be read: %s\n", path.c_str(), error.context.c_str());
     std::_Exit(kExitNo);
   };
 }
