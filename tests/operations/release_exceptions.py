@@ -93,6 +93,12 @@ CORRECTIONS = [
             ("operations/permissions_test.py", " keyspace_create ",
              " keyspace_create keyspace_configure ")]}),
     Correction(
+        "The permission test requires a sample of the operation `import`",
+        edits={release: [
+            ("operations/api_samples.py", '("explain", ', '("import", {}), ("explain", '),
+            ("operations/permissions_test.py", '"defragment hash ', '"import defragment hash ')]
+            for release in (V0_2, V0_3)}),
+    Correction(
         "A restarted node was ready before it had checked that it holds all its data",
         edits={V0_2: [("operations/members_test.py", 'n1.ready()), ("OK", True))',
                        'wait_until(n1.ready)), ("OK", True))')]}),
