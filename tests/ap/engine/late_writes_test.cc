@@ -14,7 +14,7 @@
 namespace capstan::ap::test {
 namespace {
 
-TEST_CASE("late writes: only a write to a deleted key is discarded, whoever was rebuilt") {
+TEST_CASE("late writes: only a write to a deleted key is discarded, after any rebuilds") {
   for (const WayBack way : {WayBack::kOldCopy, WayBack::kSalvage, WayBack::kImport}) {
     for (unsigned rebuilt = 0; rebuilt < 8; ++rebuilt) {
       CAPTURE(way);
