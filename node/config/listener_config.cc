@@ -237,10 +237,13 @@ Checked<void> short_form(const Parsed& parsed, ServeConfig& config) {
   } else {
     const std::string name = parsed.has("name") ? parsed.text("name") : "n1";
     const HostPort own = advertised ? *advertised : derived_address(*listen);
+    // Clients behind a published port rely on the loopback address.
+    const bool keeps_loopback = !advertised && any_address(listen->host);
+    const HostPort for_clients = keeps_loopback ? HostPort{"127.0.0.1", own.port} : own;
     config.members = {{.id = {},
                        .name = name,
                        .peer = {own.host, own.port == 0 ? 0 : own.port + 1},
-                       .client_urls = {clients.text() + to_text(own)}}};
+                       .client_urls = {clients.text() + to_text(for_clients)}}};
     if (!valid_name(name)) return invalid_name("name", name);
   }
   Checked<const ConfiguredMember*> self =

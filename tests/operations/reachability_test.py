@@ -68,10 +68,27 @@ def addresses_can_be_translated(mode, kind):
 
 
 @case(MODES, sample=in_cp)
+def a_wildcard_listener_keeps_its_client_address_and_can_be_joined(mode):
+    with Network(mode) as network:
+        n1, *others = [network[number] for number in range(1, 5)]
+        n1.start(listen="0.0.0.0")
+        n1.wait_ready()
+        members = others[0].capstan("members", n1)
+        assert "http://127.0.0.1:2379" in members and "10.0.0.1:2380" in members, members
+        query = "redis-cli -h n1 -p 2379 SENTINEL get-master-addr-by-name mymaster"
+        wait_for_text(lambda: others[0].sh(query), "^127.0.0.1\n")
+        wait_until(lambda: n1.capstan("put k v"))
+        for host in others:
+            host.start(listen=host.ip, join=n1.ip)
+            host.wait_ready()
+            wait_for_text(lambda: host.capstan("get k"), "(?m)^v$")
+
+
+@case(MODES, sample=in_cp)
 def a_wildcard_listener_advertises_the_host(mode):
     with Network(mode) as network:
         n1, *others = hosts = [network[number] for number in range(1, 5)]
-        n1.start(listen="0.0.0.0")
+        n1.start(listen="0.0.0.0", advertise=n1.ip)
         n1.wait_ready()
         assert "http://10.0.0.1:2379" in others[0].capstan("members", n1)
         query = "redis-cli -h n1 -p 2379 SENTINEL get-master-addr-by-name mymaster"
