@@ -128,7 +128,7 @@ void ap_merge(benchmark::State& state) {
     key += kBatch;
     state.ResumeTiming();
   }
-  const std::uint64_t conflicts = pair->replicas[1]->books().total();
+  const std::uint64_t conflicts = pair->replicas[1]->books().log().total();
   CAPSTAN_ASSERT((conflicts > 0) == (meets == Meets::kConcurrent));
   state.SetItemsProcessed(state.iterations() * kBatch);
 }

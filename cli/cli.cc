@@ -210,7 +210,8 @@ OrExit<std::vector<PeerStatus>> Cli::members_to_ask() {
                              : unreachable(*problem, false));
 }
 
-OrExit<std::vector<KeyspaceRule>> Cli::ap_keyspaces(const std::vector<PeerStatus>& members) {
+OrExit<std::vector<KeyspaceRule>> Cli::ap_keyspaces(const std::vector<PeerStatus>& members,
+                                                    bool may_be_none) {
   const std::string wanted = flags_.text("keyspace");
   const bool one = flags_.has("keyspace");
   std::vector<KeyspaceRule> found;
@@ -229,6 +230,7 @@ OrExit<std::vector<KeyspaceRule>> Cli::ap_keyspaces(const std::vector<PeerStatus
     }
     break;
   }
+  if (may_be_none) return found;
   if (found.empty() && one) {
     complain("AP keyspace " + printable(wanted) + " not found; see capstan keyspace list.");
     return std::unexpected(kExitNotFound);

@@ -93,7 +93,8 @@ class Cli {
                               const std::string& path, const std::vector<std::string>& bodies = {});
   // The AP keyspaces, as the first of these members that answers knows them: that of --keyspace, or
   // all. Where the cluster has none, one without an epoch, which asks about its own keys.
-  OrExit<std::vector<KeyspaceRule>> ap_keyspaces(const std::vector<PeerStatus>& members);
+  OrExit<std::vector<KeyspaceRule>> ap_keyspaces(const std::vector<PeerStatus>& members,
+                                                 bool may_be_none = false);
 
   // The first argument, if the descriptor lists it as a verb. `hint` ends the usage error.
   OrExit<std::string> verb(const std::string& hint) const;

@@ -3,13 +3,12 @@
 #include <chrono>
 #include <cstdio>
 #include <iterator>
-#include <map>
 #include <optional>
-#include <set>
 #include <string>
 #include <vector>
 
 #include "cli/cli.h"
+#include "cli/conflict_list.h"
 #include "cli/misrouted_restore.h"
 #include "cli/tables.h"
 #include "datatypes/data_removals.h"
@@ -20,76 +19,6 @@
 
 namespace capstan::node {
 namespace {
-
-constexpr int kPage = 1000;
-
-// The log of one node. False: it does not answer, or not to the end, or does not know the keyspace.
-bool read_log(Cli& cli, const Endpoint& at, Epoch keyspace, std::map<std::string, Conflict>& into,
-              std::uint64_t& dropped, std::optional<ApiAnswer>& refused) {
-  for (std::uint64_t after = 0;;) {
-    ApiAnswer answer = cli.client().ask({at, "GET",
-                                         "/api/v1/conflicts?limit=" + std::to_string(kPage) +
-                                             "&after=" + std::to_string(after) +
-                                             "&epoch=" + std::to_string(keyspace.value),
-                                         ""});
-    const auto* page = std::get_if<ConflictsResult>(&answer.reply.body);
-    if (answer.failure != ApiAnswer::Failure::kNone) return false;
-    if (answer.reply.reason == Reason::kWrongEpoch) return false;
-    if (page == nullptr) {
-      refused = std::move(answer);
-      return true;
-    }
-    dropped = std::max(dropped, page->dropped);
-    for (const Conflict& conflict : page->conflicts) {
-      // Release 0.1.0 logs a delete that met another delete, although nothing was lost.
-      if (conflict.loser_deletes && conflict.winner_deletes) continue;
-      // Of several nodes that saw it, one may have let go of the value.
-      Conflict& kept = into.try_emplace(conflict.loser_id, conflict).first->second;
-      const std::int64_t expires_ms = std::max(kept.loser_expires_ms, conflict.loser_expires_ms);
-      if (kept.loser_value.empty()) kept = conflict;
-      kept.loser_expires_ms = expires_ms;
-    }
-    if (page->conflicts.size() < kPage) return true;
-    after = page->conflicts.back().number;
-  }
-}
-
-// What all members have noted, by the id of the write that lost. Each notes what it saw itself;
-// each keyspace counts its writes by itself, so two may have lost one of the same id.
-OrExit<std::multimap<std::string, Conflict>> all_conflicts(Cli& cli, std::uint64_t& dropped) {
-  const auto members = cli.members_to_ask();
-  if (!members) return std::unexpected(members.error());
-  auto keyspaces = cli.ap_keyspaces(*members);
-  if (!keyspaces) return std::unexpected(keyspaces.error());
-  // A cluster that was founded in AP mode keeps its first log after the default keyspace has
-  // switched. Any other cluster refuses the request for it.
-  const auto is_first = [](const KeyspaceRule& rule) { return rule.epoch <= Epoch{1}; };
-  const bool adds_first =
-      !cli.flags().has("keyspace") && std::ranges::none_of(*keyspaces, is_first);
-  if (adds_first) keyspaces->push_back({.epoch = Epoch{1}});
-  std::multimap<std::string, Conflict> all;
-  std::set<std::string> missing;
-  std::optional<ApiAnswer> refused;
-  for (const KeyspaceRule& keyspace : *keyspaces) {
-    std::map<std::string, Conflict> lost;
-    std::uint64_t dropped_here = 0;
-    for (const PeerStatus& member : *members) {
-      if (member.witness || missing.contains(member.name)) continue;
-      const auto at = client_address(member);
-      const bool answered = at && read_log(cli, *at, keyspace.epoch, lost, dropped_here, refused);
-      if (adds_first && is_first(keyspace)) continue;
-      if (!answered) missing.insert(member.name);
-      if (refused) return std::unexpected(cli.refuse(*refused, true));
-    }
-    all.merge(lost);
-    dropped += dropped_here;
-  }
-  if (!missing.empty()) {
-    cli.talk("(incomplete: the conflict log of " + listed({missing.begin(), missing.end()}) +
-             " could not be read)");
-  }
-  return all;
-}
 
 std::string value_of(const std::string& value, bool deletes) {
   return deletes ? "(deleted)" : printable(value);
@@ -104,20 +33,19 @@ int conflicts_command(Cli& cli) {
   if (cli.words().size() > 1) {
     return cli.usage("expected at most one key: capstan conflicts [KEY]");
   }
-  std::uint64_t dropped = 0;
-  const auto all = all_conflicts(cli, dropped);
+  const auto all = read_conflicts(cli);
   if (!all) return all.error();
   std::vector<const Conflict*> shown;
-  for (const auto& [id, conflict] : *all) {
+  for (const auto& [id, conflict] : all->entries) {
     const bool wanted = cli.words().empty() || conflict.key == cli.words()[0] ||
                         key_of_row(conflict.key) == cli.words()[0];
     if (wanted) shown.push_back(&conflict);
   }
-  std::ranges::sort(shown, {}, &Conflict::loser_wall);
+  std::ranges::stable_sort(shown, {}, &Conflict::loser_wall);
   if (cli.json()) {
     ConflictsResult result;
     result.total = shown.size();
-    result.dropped = dropped;
+    result.dropped = all->dropped + all->evicted;
     for (const Conflict* one : shown) {
       Conflict& told = result.conflicts.emplace_back(*one);
       if (!told.type.empty()) told.row = std::exchange(told.key, told.collection);
@@ -130,12 +58,15 @@ int conflicts_command(Cli& cli) {
     if (cli.plain()) {
       cli.print(lost_row_text(one->key) + "\t" + one->loser_id + "\t" + lost + "\t" +
                 one->winner_id + "\t" + won);
+    } else if (one->rule == kOrphanRule) {
+      cli.print(lost_row_text(one->key) + "  " + lost + "  " + won + "  " + one->loser_id);
     } else if (is_misrouted(*one)) {
       cli.print(lost_row_text(one->key) + "  " + lost + "  " + won + "  " +
                 time_ago(one->loser_wall) + "  " + one->loser_id);
     } else {
       cli.print(row_text(one->key) + "  " + lost + "  lost to  " + won + "  " +
-                time_ago(one->loser_wall) + "  " + one->loser_id);
+                time_ago(one->loser_wall != 0 ? one->loser_wall : one->winner_wall) + "  " +
+                one->loser_id);
     }
   }
   if (shown.empty()) cli.talk("(no write was lost to a concurrent write)");
@@ -147,8 +78,15 @@ int conflicts_command(Cli& cli) {
   } else if (std::ranges::any_of(shown, [](const auto* one) { return !is_element(one->key); })) {
     cli.talk("(capstan restore ID reapplies a lost write as a new write)");
   }
-  if (dropped > 0) {
-    cli.talk("(older conflicts with only their IDs retained: " + std::to_string(dropped) + ")");
+  if (std::ranges::count(shown, kOrphanRule, &Conflict::rule) > 0) {
+    cli.talk("(capstan keyspace merge-orphans PREFIX applies the orphaned writes)");
+  }
+  if (all->dropped > 0) {
+    cli.talk("(older conflicts with only their IDs retained: " + std::to_string(all->dropped) +
+             ")");
+  }
+  if (all->evicted > 0) {
+    cli.talk("(older conflicts that have left the log: " + std::to_string(all->evicted) + ")");
   }
   return kExitDone;
 }
@@ -210,10 +148,9 @@ int restore_command(Cli& cli) {
     return cli.usage(
         "expected the ID of a lost write: capstan restore n1:3:17 (see capstan conflicts).");
   }
-  std::uint64_t dropped = 0;
-  const auto all = all_conflicts(cli, dropped);
+  const auto all = read_conflicts(cli);
   if (!all) return all.error();
-  const auto [found, end] = all->equal_range(cli.words()[0]);
+  const auto [found, end] = all->entries.equal_range(cli.words()[0]);
   if (found == end) {
     report_not_restored("write " + printable(cli.words()[0]) +
                         " is not in the conflict log; see capstan conflicts.");
@@ -225,9 +162,14 @@ int restore_command(Cli& cli) {
                      row_text(lost.key) + " and " + row_text(std::next(found)->second.key) +
                      ". Select one with --keyspace=PREFIX. Nothing changed.");
   }
+  if (lost.rule == kOrphanRule) {
+    report_not_restored("this write is an orphan; apply it with capstan keyspace merge-orphans " +
+                        keyspace_argument(lost.keyspace) + ". Nothing changed.");
+    return kExitUsage;
+  }
   if (is_misrouted(lost)) {
     std::vector<Conflict> writes;
-    for (const auto& [id, other] : *all) {
+    for (const auto& [id, other] : all->entries) {
       if (are_restored_together(lost, other)) writes.push_back(other);
     }
     return repeat_writes(cli, writes);
@@ -267,9 +209,10 @@ extern const Subcommand kConflictsCommand = {
     .run = conflicts_command,
     .help = R"(capstan conflicts [KEY] [flags]    show the conflict log (AP)
 
-When two writes to a key are concurrent, the later one wins. This command
-collects the losing writes from all nodes. With --plain, the columns are key,
-losing ID, losing value, winning ID and winning value.
+Lists the acknowledged writes that are not in the data: those that lost to a
+concurrent write, and those that missed a keyspace change. It includes keyspaces
+that have left AP mode. With --plain, the columns are key, losing ID, losing
+value, winning ID and winning value.
 )"};
 
 extern const Subcommand kRestoreCommand = {

@@ -27,7 +27,7 @@ constexpr const char* kSeparateRecovery =
 struct StoreImport {
   std::string prefix;
   Outcome outcome = Outcome::kOk;
-  std::vector<std::string> keys = {};
+  std::vector<std::string> keys = {}, moved_keys = {};
   bool changes_users = false;
   std::uint64_t conflicts = 0;
   std::string detail = {};
@@ -36,6 +36,7 @@ struct StoreImport {
 struct ImportState {
   VersionVector held, replicated;
   std::uint64_t conflicts = 0;
+  bool pending = false;
 };
 
 // Repeats `done` until it holds or the time is up.
@@ -55,23 +56,29 @@ class StoreImporter {
       : cli_(cli), rules_(rules), epoch_(creation_epoch(store.id)), result_{store.prefix} {}
 
   OrExit<StoreImport> run(const BaseView& rows) {
-    const bool is_current =
-        std::ranges::any_of(rules_, [this](const auto& rule) { return is_target(rule); });
-    if (is_current && !send({})) return failed(refusal_);
+    has_ended_ = std::ranges::count(rules_, epoch_, &KeyspaceRule::epoch) == 0;
+    const bool has_target = send({});
+    if (!has_target && (!has_ended_ || exit_)) return failed(refusal_);
     const auto source =
-        ap::ImportSource::open(rows, is_current ? std::optional(state_.held) : std::nullopt);
+        ap::ImportSource::open(rows, has_target ? std::optional(state_.held) : std::nullopt,
+                               [this](const std::string& key) { return has_moved(key); });
     if (!source) return failed("the store cannot be read: " + source.error().context);
     result_.keys = source->keys();
+    result_.moved_keys = source->moved_keys();
     result_.changes_users = source->changes_users();
-    if (const auto moved = moved_key()) {
-      return failed("the keyspace of " + printable(*moved) +
-                    " has been created, dropped or switched since, or is switching." +
+    if (has_ended_ && result_.changes_users) return failed("its changes to users need AP mode.");
+    if (!has_target) {
+      return result_.moved_keys.empty() ? result_ : failed(refusal_ + kSeparateRecovery);
+    }
+    if (std::ranges::any_of(rules_, &KeyspaceRule::is_changing)) {
+      return failed("a keyspace is switching mode. Try again afterwards.");
+    }
+    if (!source->fits_conflict_log()) {
+      return failed(std::string("the writes to keys that have changed their keyspace or mode do "
+                                "not fit into the conflict log.") +
                     kSeparateRecovery);
     }
-    if (!is_current) {
-      return result_.changes_users ? failed("its changes to users need AP mode.") : result_;
-    }
-    if (!state_.held.covers(source->omitted())) {
+    if (!has_ended_ && !state_.held.covers(source->omitted())) {
       return failed(
           std::string("the node lacks writes that all members of the directory's cluster had. If "
                       "capstan status reports convergence, the histories differ.") +
@@ -84,37 +91,36 @@ class StoreImporter {
   // A merge of a large import, or of another sync, can take much longer than one request.
   static constexpr Micros kMergeWait = 60 * kSecond;
 
-  bool is_target(const KeyspaceRule& rule) const {
-    return rule.mode == Mode::kAp && rule.epoch == epoch_ && !rule.is_changing();
-  }
-
-  std::optional<std::string> moved_key() const {
-    for (const std::string& key : result_.keys) {
-      const auto match = [&](const KeyspaceRule& rule) {
-        return key.starts_with(rule.prefix) ? rule.prefix.size() + 1 : 0;
-      };
-      if (!is_target(*std::ranges::max_element(rules_, {}, match))) return key;
-    }
-    return std::nullopt;
+  bool has_moved(const std::string& key) const {
+    const auto match = [&](const KeyspaceRule& rule) {
+      return key.starts_with(rule.prefix) ? rule.prefix.size() + 1 : 0;
+    };
+    return std::ranges::max_element(rules_, {}, match)->epoch != epoch_;
   }
 
   OrExit<StoreImport> transfer(const ap::ImportSource& source) {
     const std::uint64_t conflicts_before = state_.conflicts;
-    bool accepted = true;
-    if (!state_.held.covers(source.writes())) {
+    const VersionVector writes = has_ended_ ? VersionVector() : source.writes();
+    {
       ProgressMeter progress(cli_.quiet() || cli_.json() ? "" : "importing");
       std::uint64_t bytes = 0;
-      const Status read = source.each_request(entropy(), [&](const ImportRequest& request) {
+      bool accepted = true;
+      const auto send_piece = [&](const ImportRequest& request) {
         progress.update(bytes += request.bytes.size(), 0);
         return accepted = send(request);
-      });
+      };
+      Status read = source.each_conflict_request(entropy(), send_piece);
+      if (read && accepted && !state_.held.covers(writes)) {
+        read = source.each_request(entropy(), send_piece);
+      }
       if (!read) return failed("the store cannot be read: " + read.error().context);
       if (!accepted) return failed(refusal_);
     }
     is_sent_ = true;
     const auto reaches = [&](const VersionVector& vector, Micros limit) {
-      poll_import(limit, [&] { return vector.covers(source.writes()) || !send({}); });
-      return vector.covers(source.writes());
+      const auto holds = [&] { return vector.covers(writes) && !state_.pending; };
+      poll_import(limit, [&] { return !send({}) || holds(); });
+      return holds();
     };
     if (!reaches(state_.held, kMergeWait)) {
       return ended(Outcome::kUnknown, "the node has not confirmed the import. Run it again.");
@@ -127,10 +133,11 @@ class StoreImporter {
   }
 
   // Updates state_, or else sets refusal_ or exit_.
-  bool send(const ImportRequest& request) {
+  bool send(ImportRequest request) {
+    if (has_ended_) request.ended_epoch = epoch_.value;
     OrExit<ApiAnswer> answer;
     poll_import(kMergeWait, [&] {
-      answer = cli_.ask(request, 0, epoch_);
+      answer = cli_.ask(request, 0, has_ended_ ? Epoch() : epoch_);
       return !answer || answer->reply.reason != Reason::kOverloaded;
     });
     if (!answer) {
@@ -148,7 +155,8 @@ class StoreImporter {
       return false;
     }
     Reader held(result->held), replicated(result->replicated);
-    state_ = {ap::read_vector(held), ap::read_vector(replicated), result->conflicts};
+    state_ = {ap::read_vector(held), ap::read_vector(replicated), result->conflicts,
+              result->pending};
     return true;
   }
 
@@ -165,7 +173,7 @@ class StoreImporter {
   Epoch epoch_;
   StoreImport result_;
   ImportState state_;
-  bool is_sent_ = false;
+  bool has_ended_ = false, is_sent_ = false;
   std::string refusal_;
   std::optional<int> exit_;  // of a failure that has been reported
 };
@@ -179,12 +187,19 @@ void print_import(const Cli& cli, const StoreImport& store) {
   const bool is_dry = cli.flags().on("dry-run");
   if (is_dry || cli.plain() || cli.verbose()) {
     for (const std::string& key : store.keys) cli.print(cli.shown(key));
+    for (const std::string& key : store.moved_keys) cli.print(cli.shown(key));
   }
   std::string text = name + ": no write is missing";
   if (!store.keys.empty() || store.changes_users) {
     text = name + (is_dry ? ": would import" : ": imported") + " the writes to " +
            std::to_string(store.keys.size()) + (store.keys.size() == 1 ? " key" : " keys") +
            (store.changes_users ? ", and changes to users or roles" : "");
+  }
+  if (!store.moved_keys.empty()) {
+    text = (store.keys.empty() && !store.changes_users ? name + ": " : text + "; ") +
+           "keys that have changed their keyspace or mode" +
+           (is_dry ? ", whose writes would go to" : ", whose writes are in") +
+           " the conflict log: " + std::to_string(store.moved_keys.size());
   }
   if (store.conflicts > 0) {
     text += "; new conflicts: " + std::to_string(store.conflicts) + " (see capstan conflicts)";
@@ -255,6 +270,7 @@ int import_writes_command(Cli& cli) {
     stores.push_back({{"prefix", store->prefix},
                       {"outcome", to_text(store->outcome)},
                       {"keys", store->keys.size()},
+                      {"moved_keys", store->moved_keys.size()},
                       {"changes_users", store->changes_users},
                       {"conflicts", store->conflicts},
                       {"detail", store->detail}});

@@ -8,7 +8,7 @@
 #include <tuple>
 #include <utility>
 
-#include "ap/replica/books.h"
+#include "ap/wire/loss.h"
 #include "core/util/coding.h"
 #include "crdt/hyperloglog.h"
 #include "datatypes/data_removals.h"
@@ -27,9 +27,12 @@ std::optional<std::int64_t> whole_number(ByteView text) {
                                                                   : std::nullopt;
 }
 
-// A write ID is NODE:INCARNATION:SEQUENCE.
+// A write ID is [EPOCH/]NODE:INCARNATION:SEQUENCE.
 ByteView writer_of(const Conflict& write) {
-  return ByteView(write.loser_id).substr(0, write.loser_id.rfind(':'));
+  ByteView id = write.loser_id;
+  const std::string epoch = std::to_string(write.epoch) + "/";
+  if (id.starts_with(epoch)) id.remove_prefix(epoch.size());
+  return id.substr(0, id.rfind(':'));
 }
 std::int64_t sequence_of(const Conflict& write) {
   return whole_number(ByteView(write.loser_id).substr(write.loser_id.rfind(':') + 1)).value_or(0);
@@ -66,8 +69,21 @@ RedisWords register_command(const std::string& key, ByteView element, const Conf
   return adds ? RedisWords{"bounded.add", key, write.loser_value} : RedisWords{};
 }
 
+// A list element has no name, and the other types have a row for each removal.
+RedisWords delete_command(const std::string& key, const Conflict& write) {
+  if (!is_element(write.key)) return {"del", key};
+  const std::string element = write.key.substr(collection_prefix(write.key).size());
+  const DataType type = collection_of(write.key).type;
+  if (type == DataType::kHash) return {"hdel", key, element};
+  if (type == DataType::kSet) return {"srem", key, element};
+  if (type == DataType::kSortedSet) return {"zrem", key, element};
+  if (type == DataType::kDocument) return {"json.del", key, json_path_of(element)};
+  return {};
+}
+
 // Empty for a row that needs no command of its own.
 RedisWords command_of_row(const std::string& key, const Conflict& write) {
+  if (write.loser_deletes) return delete_command(key, write);
   const std::string& value = write.loser_value;
   const bool adds = is_lost_increment(write);
   const std::string incr = whole_number(value) ? "incrby" : "incrbyfloat";
@@ -106,7 +122,8 @@ void add_sketch_commands(const std::string& key, const std::vector<Conflict>& wr
   HyperLogLog wanted, reached;
   std::size_t missing = 0;
   for (const Conflict& write : writes) {
-    if (!is_element(write.key) || collection_of(write.key).type != DataType::kSketch) continue;
+    if (write.loser_deletes || !is_element(write.key)) continue;
+    if (collection_of(write.key).type != DataType::kSketch) continue;
     Reader in(ByteView(write.key).substr(collection_prefix(write.key).size()));
     if (in.left() != 3) continue;
     const std::size_t high = in.u8(), index = (high << 8 | in.u8()) % HyperLogLog::kRegisters;
@@ -146,7 +163,7 @@ bool is_lost_increment(const Conflict& conflict) {
 
 bool are_restored_together(const Conflict& a, const Conflict& b) {
   return is_misrouted(a) && is_misrouted(b) && key_of_row(a.key) == key_of_row(b.key) &&
-         writer_of(a) == writer_of(b);
+         a.epoch == b.epoch && writer_of(a) == writer_of(b);
 }
 
 std::optional<std::int64_t> deadline_of(const std::vector<Conflict>& writes) {
@@ -165,7 +182,8 @@ std::vector<DataRequest> commands_of(std::vector<Conflict> writes) {
   // The order of the rows is that of a list, and puts a JSON object before its fields. The newest
   // entry of a counter includes the earlier ones.
   std::ranges::sort(writes, {}, [](const Conflict& write) {
-    return std::tuple(ByteView(write.key), is_lost_increment(write), -sequence_of(write));
+    return std::tuple(!write.loser_deletes, ByteView(write.key), is_lost_increment(write),
+                      -sequence_of(write));
   });
   const auto repeated = std::ranges::unique(writes, {}, [](const Conflict& write) {
     return std::pair(ByteView(write.key), is_lost_increment(write));

@@ -28,7 +28,7 @@ class AccessControl {
   std::optional<Refusal> refusal(bool writes) const;
   // As refusal(), but an unfilled replica passes: it may need a lost member to be removed.
   std::optional<Refusal> member_refusal(bool writes) const;
-  // See Engine::set_unfilled().
+  // See Engine::set_fill().
   void set_unfilled(bool unfilled, bool hold) { unfilled_ = unfilled, holds_ = unfilled && hold; }
   bool unfilled() const { return unfilled_; }
   bool holds_requests() const { return holds_; }

@@ -18,29 +18,8 @@ namespace {
 constexpr std::size_t kLostMax = 100;  // of one key that is explained
 
 Conflict told(std::uint64_t number, Loss loss, const Names& names) {
-  Conflict c;
-  c.number = number;
-  c.key = std::move(loss.key);
-  c.loser_id = names.id(loss.loser.tag.dot);
-  // Which delete it was may be forgotten.
-  if (loss.winner.tag.dot) c.winner_id = names.id(loss.winner.tag.dot);
-  c.loser_value = std::move(loss.loser.value);
-  c.winner_value = std::move(loss.winner.value);
-  c.loser_deletes = loss.loser.deletes;
-  // The label of a misrouted write has no dot, so its cell decodes as deleted.
-  c.winner_deletes = loss.winner.deletes && c.winner_value.empty();
-  c.loser_wall = loss.loser.tag.stamp.wall();
-  c.winner_wall = loss.winner.tag.stamp.wall();
-  c.rule = data::added_element(c.key) ? "remove-wins" : "lww";
-  if (is_element(c.key)) {
-    data::RowName name = data::describe_row(c.key);
-    c.collection = std::move(name.key);
-    c.type = name.type;
-    c.field = std::move(name.field);
-  } else if (const std::optional<Moment> expiry = latest_moment(loss.loser)) {
-    c.loser_expires_ms = expiry->ms;
-  }
-  return c;
+  names.annotate(loss);
+  return conflict_of(number, std::move(loss));
 }
 
 // Decodes a few entries at a time. `visit` returns false to stop.
@@ -48,7 +27,7 @@ void each_loss(const Books& books, std::uint64_t after,
                const std::function<bool(std::uint64_t, Loss&&)>& visit) {
   constexpr std::size_t kPageEntries = 64;
   for (;;) {
-    auto page = books.losses(after, kPageEntries);
+    auto page = books.log().losses(after, kPageEntries);
     if (page.empty()) return;
     after = page.back().first;
     for (auto& [number, loss] : page) {
@@ -59,11 +38,39 @@ void each_loss(const Books& books, std::uint64_t after,
 
 }  // namespace
 
+Conflict conflict_of(std::uint64_t number, Loss loss) {
+  const auto id_of = [](const Loss::Side& side) {
+    const Dot& dot = side.tag.dot;
+    if (!dot) return std::string();
+    return to_text(dot, side.member.empty() ? Names::hex(dot.actor.node.value) : side.member);
+  };
+  Conflict c;
+  c.number = number;
+  c.key = std::move(loss.key);
+  c.loser_id = id_of(loss.loser);
+  c.winner_id = id_of(loss.winner);
+  c.loser_value = std::move(loss.loser.value);
+  c.winner_value = std::move(loss.winner.value);
+  c.loser_deletes = loss.loser.deletes;
+  c.winner_deletes = loss.winner.deletes;
+  c.loser_wall = loss.loser.tag.stamp.wall();
+  c.winner_wall = loss.winner.tag.stamp.wall();
+  c.rule = data::added_element(c.key) ? "remove-wins" : "lww";
+  c.loser_expires_ms = loss.expires_ms;
+  if (is_element(c.key)) {
+    data::RowName name = data::describe_row(c.key);
+    c.collection = std::move(name.key);
+    c.type = name.type;
+    c.field = std::move(name.field);
+  }
+  return c;
+}
+
 Reply conflicts(const Books& books, const Names& names, const ConflictsRequest& request,
                 const RequestLimits& limits) {
   ConflictsResult out;
-  out.total = books.total();
-  out.dropped = books.dropped();
+  out.total = books.log().total();
+  out.dropped = books.log().dropped();
   RequestBudget budget(limits);
   each_loss(books, request.after, [&](std::uint64_t number, Loss&& loss) {
     if (out.conflicts.size() >= request.limit) return false;

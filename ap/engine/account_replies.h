@@ -15,6 +15,8 @@
 
 namespace capstan::ap {
 
+Conflict conflict_of(std::uint64_t number, Loss loss);
+
 Reply conflicts(const Books& books, const Names& names, const ConflictsRequest& request,
                 const RequestLimits& limits);
 // With `may_stream`, a long ledger is returned as Reply::range (ap/engine/ledger_stream.h).

@@ -60,6 +60,7 @@ class Engine final : public capstan::Engine {
     bool reachable = false;
     bool synced = false;           // at least once with the current membership
     VersionVector announced = {};  // in its last heartbeat
+    std::uint64_t conflicts = 0, conflicts_copied = 0;  // entry numbers in its conflict log
   };
   // Covers the peers that can have accepted writes.
   std::vector<PeerProgress> peer_progress() const;
@@ -74,11 +75,16 @@ class Engine final : public capstan::Engine {
   // Every member has once reported these writes durable.
   const VersionVector& stable_vector() const;
   std::uint64_t stored_bytes() const;
-  // An unfilled replica lacks data that its peers have (node/lifecycle/lifecycle.h). It replicates,
-  // but clients can only change the members. With `hold`, their requests wait instead of failing.
-  void set_unfilled(bool unfilled, bool hold);
-  // See Quorums::set_contents().
-  void set_contents(bool lacks_data, bool founded);
+  // Whether the replica has its cluster's data. The node decides and stores that
+  // (node/lifecycle/replica_fill.h). The end of a rebuild, client access and quorum votes follow.
+  struct Fill {
+    bool filled = true;
+    bool serves = true;        // otherwise clients can only change the members
+    bool holds = false;        // their requests then wait instead of failing
+    bool is_verified = true;   // the node has no sign that its directory is an old copy
+    bool has_founded = false;  // the replica was empty only because its cluster was new
+  };
+  void set_fill(const Fill& fill);
   // Why the replica would refuse a read or a write at these levels now, as a clause.
   std::optional<std::string> level_shortage(Consistency levels) const;
   // False for a new or rebuilt replica until it has synced (ap/engine/quorums.h).
@@ -200,6 +206,8 @@ class Engine final : public capstan::Engine {
 
   // The cells, in Space::kCell. This first runs a suspended job to its end.
   const Table& rows() const;
+  void annotate(Loss& loss) const;  // see Names::annotate()
+  void hurry_conflicts();           // see ConflictExchange::hurry()
   // Handles rows whose keys another group owns. Each is a name and a stored cell. The writes
   // of actors outside `taken_along` go to the conflict log, unless `orphans` covers them. With
   // `deletes`, unchanged rows are deleted if those entries are durable. Returns whether they were.

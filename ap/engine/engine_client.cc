@@ -620,7 +620,7 @@ void Engine::describe(StatusResult& status) const {
   status.base_live_bytes = s.base.bytes_live();
   status.wal_bytes = s.disk.wal_bytes();
   status.table_bytes = data.table_bytes;
-  status.conflicts = s.replica.books().total();
+  status.conflicts = s.replica.books().log().total();
   status.tombstones = data.tombstones;
   if (s.replica.complete_until() > 0) {
     status.complete_age = std::max<Micros>(s.clock.now().wall - s.replica.complete_until(), 0);
@@ -691,7 +691,8 @@ std::vector<Engine::PeerProgress> Engine::peer_progress() const {
     if (!s.members.counts(id) && !s.membership.silent_ticks(id)) continue;
     peers.push_back(
         {s.names.member(id), s.membership.reachable(id), s.replica.met(id) && is_whole,
-         s.replica.held_by(id)});
+         s.replica.held_by(id), s.replica.peers().at(id).claim.conflicts.total,
+         s.replica.conflicts().cursor_of(id)});
   }
   return peers;
 }
@@ -711,10 +712,15 @@ std::uint64_t Engine::stored_bytes() const {
   return state_->base.bytes_live() + state_->summary.table_bytes;
 }
 
-void Engine::set_unfilled(bool unfilled, bool hold) { state_->access.set_unfilled(unfilled, hold); }
-
-void Engine::set_contents(bool lacks_data, bool founded) {
-  state_->quorums.set_contents(lacks_data, founded);
+void Engine::set_fill(const Fill& fill) {
+  CAPSTAN_ASSERT(fill.serves || !fill.filled);
+  State& s = *state_;
+  s.access.set_unfilled(!fill.serves, fill.holds);
+  s.quorums.set_contents(!fill.filled || !fill.is_verified, fill.has_founded);
+  if (!fill.filled || !filling()) return;
+  s.jobs.when_idle([&s] {
+    if (s.stop < State::Stop::kMark) s.replica.end_filling();
+  });
 }
 
 void Engine::set_rules_unknown(bool unknown) {

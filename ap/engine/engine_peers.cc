@@ -33,6 +33,11 @@ std::size_t message_bytes(const Body& body) {
       [&](const SyncSlice& m) { return of_rows(m.packed, m.cells); },
       [&](const SyncRequest& m) { return of_rows(nullptr, m.digests); },
       [&](const Sketch& m) { return of_rows(nullptr, m.symbols); },
+      [](const ConflictPage& m) {
+        std::size_t bytes = m.ids.size() * sizeof(LossId);
+        for (const Loss& loss : m.entries) bytes += sizeof loss + loss.bytes();
+        return bytes;
+      },
       [](const auto&) { return std::size_t{0}; }};
   return kFixedBytes + std::visit(variable, body);
 }
@@ -141,6 +146,15 @@ void Engine::State::dispatch(MemberId from, Body& body) {
     void operator()(SyncRefused& m) { s.replica.receive(from, m); }
     void operator()(QuorumProbe& m) { s.quorums.receive(from, std::move(m)); }
     void operator()(QuorumVote& m) { s.quorums.receive(from, std::move(m)); }
+    void operator()(ConflictPull& m) {
+      ConflictPage page = s.replica.conflicts().serve(m);
+      page.actor = s.replica.actor();
+      for (Loss& loss : page.entries) s.names.annotate(loss);
+      s.send(from, std::move(page));
+    }
+    void operator()(ConflictPage& m) {
+      if (s.takes_replication()) s.replica.conflicts().receive(from, std::move(m));
+    }
     void operator()(Group&) {}  // taken by receive()
     void operator()(Want& m) {
       if (s.fenced.empty()) s.shares.receive(from, m);

@@ -9,10 +9,8 @@
 #include "ap/engine/left_out.h"
 #include "ap/engine/mutants.h"
 #include "ap/engine/removal_markers.h"
-#include "ap/replica/moment.h"
+#include "ap/engine/stranded_writes.h"
 #include "core/util/trace.h"
-#include "datatypes/counter_text.h"
-#include "datatypes/expiry.h"
 
 namespace capstan::ap {
 namespace {
@@ -29,36 +27,22 @@ bool is_remnant(const Replica& replica, const Dot& dot) {
 // Returns the number of new entries in the conflict log.
 std::size_t record_misrouted(Replica& replica, const std::string& name, const Cell& cell,
                              const VersionVector& taken_along, const VersionVector& orphans) {
-  std::size_t count = 0;
-  const auto record = [&](const LwwTag& tag, const std::string& value, bool is_increment) {
-    const Dot reported = is_increment && value != "0" ? Dot{tag.dot.actor, kAllReported} : tag.dot;
-    // An actor that took part in the cutover knew the keyspace. Its later writes are corrections.
-    if (is_beginning(tag.dot) || taken_along.of(tag.dot.actor) || orphans.covers(reported) ||
-        is_remnant(replica, tag.dot)) {
-      return;
-    }
-    count += replica.books().misrouted(name, tag, value, is_increment) ? 1 : 0;
-  };
-  const Stamp now = Hlc::at(replica.wall());  // only a register has a timestamp
-  if (content_of(cell)) record(cell.tag, cell.value, false);
-  for (const CounterSlot& slot : cell.counter.slots()) {
+  const auto is_known = [&](const Dot& dot, bool has_sum) {
     // No vector covers a salvaged slot. It replicates with a later write of its node.
     const auto has_carried_it = [&](const CounterSlot& later) {
-      return later.actor.node == slot.actor.node && slot.actor < later.actor &&
+      return later.actor.node == dot.actor.node && dot.actor < later.actor &&
              taken_along.covers(later.dot()) && !mutants::salvaged_slot_misrouted;
     };
-    if (!slot.live() || (!replica.bucket_vector(bucket_of(name)).covers(slot.dot()) &&
-                         std::ranges::any_of(cell.counter.slots(), has_carried_it))) {
-      continue;
-    }
-    record({now, slot.dot()}, data::counter_text("0", slot.value(), slot.kind), true);
-  }
-  for (const Sibling& one : cell.siblings.all()) {
-    if (!one.value || !is_expiry(name)) continue;
-    // A deleted key that is still being removed has a deadline in the past.
-    const Moment expiry = decode_moment(*one.value);
-    if (expiry.state == Moment::State::kSealed) continue;  // no client has written it
-    record({now, one.dot}, expiry.ms < kNever ? std::to_string(expiry.ms) : "", false);
+    // An actor that took part in the cutover knew the keyspace. Its later writes are corrections.
+    return taken_along.of(dot.actor) ||
+           orphans.covers(has_sum ? Dot{dot.actor, kAllReported} : dot) ||
+           is_remnant(replica, dot) ||
+           (!replica.bucket_vector(bucket_of(name)).covers(dot) &&
+            std::ranges::any_of(cell.counter.slots(), has_carried_it));
+  };
+  std::size_t count = 0;
+  for (const Loss& loss : stranded_writes(name, cell, Hlc::at(replica.wall()), is_known)) {
+    count += replica.books().misrouted(loss) ? 1 : 0;
   }
   return count;
 }
@@ -93,6 +77,10 @@ const Table& Engine::rows() const {
   return state_->table;
 }
 
+void Engine::annotate(Loss& loss) const { state_->names.annotate(loss); }
+
+void Engine::hurry_conflicts() { state_->replica.conflicts().hurry(); }
+
 bool Engine::evict_rows(const StoredRows& rows, const VersionVector& taken_along,
                         const VersionVector& orphans, bool deletes) {
   State& s = *state_;
@@ -102,8 +90,7 @@ bool Engine::evict_rows(const StoredRows& rows, const VersionVector& taken_along
   }
   std::size_t recorded = 0;
   for (const auto& [name, cell] : rows) {
-    recorded +=
-        record_misrouted(s.replica, name, without_marks(decode_cell(cell)), taken_along, orphans);
+    recorded += record_misrouted(s.replica, name, decode_cell(cell), taken_along, orphans);
   }
   if (recorded > 0) {
     trace(Level::kWarn, "misrouted_writes",

@@ -2,7 +2,9 @@
 
 #include <algorithm>
 
+#include "ap/engine/stranded_writes.h"
 #include "ap/replica/cell.h"
+#include "ap/replica/conflict_log.h"
 #include "ap/replica/user_rows.h"
 #include "ap/wire/packed.h"
 #include "core/util/check.h"
@@ -10,8 +12,22 @@
 #include "datatypes/expiry.h"
 
 namespace capstan::ap {
+namespace {
 
-Result<ImportSource> ImportSource::open(const BaseView& store, std::optional<VersionVector> held) {
+bool send_chunk(const std::string& chunk, ImportRequest& request, const ImportSource::Send& send) {
+  constexpr std::size_t kPieceBytes = std::size_t{256} << 10;
+  for (std::size_t at = 0; at < chunk.size(); at += kPieceBytes, ++request.number) {
+    request.bytes = chunk.substr(at, kPieceBytes);
+    request.ends_chunk = at + kPieceBytes >= chunk.size();
+    if (!send(request)) return false;
+  }
+  return true;
+}
+
+}  // namespace
+
+Result<ImportSource> ImportSource::open(const BaseView& store, std::optional<VersionVector> held,
+                                        const KeyTest& has_moved) {
   SavedState state;
   Status read = store.scan(Space::kMeta, kStateName, [&](ByteView name, ByteView value) {
     if (name == kStateName) state = decode_state(value);
@@ -26,32 +42,62 @@ Result<ImportSource> ImportSource::open(const BaseView& store, std::optional<Ver
   source.omitted_.meet(*held);
   source.omitted_.join(state.trimmed);
   for (const auto& [bucket, vector] : state.ahead) source.omitted_.join(vector);
+  const auto is_known = [&](const Dot& dot, bool = false) {
+    return held->covers(dot) || !state.vector.covers(dot);
+  };
   read = store.scan(Space::kCell, {}, [&](ByteView name, ByteView value) {
+    const Cell cell = decode_cell(value);
     bool is_missing = false;
-    decode_cell(value).each_dot(
-        [&](const Dot& dot) { is_missing |= !held->covers(dot) && state.vector.covers(dot); });
+    cell.each_dot([&](const Dot& dot) { is_missing |= !is_known(dot); });
     if (!is_missing) return true;
-    const std::string& row = source.rows_[bucket_of(name)].emplace_back(name);
-    source.bytes_[bucket_of(name)] += name.size() + value.size();
+    const std::string row(name), key = key_of_row(row);
+    const bool is_of_client = !key.empty() && !is_element(key);
     if (is_element(row) && is_about_users(row)) {
       source.changes_users_ = true;
-    } else if (std::string key = key_of_row(row); !key.empty() && !is_element(key)) {
-      source.keys_.push_back(std::move(key));
+    } else if (is_of_client && has_moved && has_moved(key)) {
+      source.moved_keys_.push_back(key);
+      for (Loss& loss : stranded_writes(row, cell, state.clock, is_known)) {
+        source.moved_bytes_ += loss.bytes() + Loss::kFixedBytes;
+        if (source.fits_conflict_log()) source.moved_.push_back(std::move(loss));
+      }
+      return true;
+    } else if (is_of_client) {
+      source.keys_.push_back(key);
     }
+    source.rows_[bucket_of(name)].push_back(row);
+    source.bytes_[bucket_of(name)] += name.size() + value.size();
     return true;
   });
   if (!read) return std::unexpected(read.error());
-  std::ranges::sort(source.keys_);
-  const auto repeated = std::ranges::unique(source.keys_);
-  source.keys_.erase(repeated.begin(), repeated.end());
+  for (std::vector<std::string>* keys : {&source.keys_, &source.moved_keys_}) {
+    std::ranges::sort(*keys);
+    keys->erase(std::ranges::unique(*keys).begin(), keys->end());
+  }
   return source;
 }
 
+Status ImportSource::each_conflict_request(std::uint64_t session, const Send& send) const {
+  CAPSTAN_ASSERT(fits_conflict_log());
+  ImportRequest request{.session = {session}, .conflicts = true};
+  LossBatch batch;
+  bool accepted = true;
+  const auto flush = [&] {
+    accepted = accepted && send_chunk(pack_losses(std::exchange(batch, {}).entries), request, send);
+    return accepted;
+  };
+  const auto add = [&](Loss loss) {
+    return !loss.bodies_kept || batch.add(loss) || (flush() && batch.add(loss));
+  };
+  Status read = store_->scan(Space::kConflict, {}, [&](ByteView, ByteView stored) {
+    return add(ConflictLog::decode(stored));
+  });
+  if (read && std::ranges::all_of(moved_, add)) flush();
+  return read;
+}
+
 // As in a sync, only a bucket that fills a slice by itself is split.
-Status ImportSource::each_request(std::uint64_t session,
-                                  const std::function<bool(const ImportRequest&)>& send,
+Status ImportSource::each_request(std::uint64_t session, const Send& send,
                                   std::size_t slice_bytes) const {
-  constexpr std::size_t kPieceBytes = std::size_t{256} << 10;
   ImportRequest request{.session = {session}};
   put_vector(request.omitted, omitted_);
   SyncSlice slice;
@@ -63,12 +109,7 @@ Status ImportSource::each_request(std::uint64_t session,
     slice.end_bucket = static_cast<std::uint16_t>(end_bucket);
     slice.unfinished = unfinished;
     slice.last = end_bucket == kBuckets;
-    const std::string packed = pack_slice(slice);
-    for (std::size_t at = 0; at < packed.size(); at += kPieceBytes, ++request.number) {
-      request.bytes = packed.substr(at, kPieceBytes);
-      request.ends_chunk = at + kPieceBytes >= packed.size();
-      if (!send(request)) return false;
-    }
+    if (!send_chunk(pack_slice(slice), request, send)) return false;
     ++slice.number;
     slice.first_bucket = slice.end_bucket;
     slice.cells.clear();

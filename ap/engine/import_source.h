@@ -4,7 +4,7 @@
 // The requests carry the sync that the node would have served. A write therefore keeps its ID and
 // its timestamp, merges as it would after a partition, and cannot be applied twice.
 //
-// Memory: the names of the missing rows, and one slice.
+// Memory: the names of the missing rows, the writes to moved keys, and one slice.
 #pragma once
 
 #include <array>
@@ -27,7 +27,10 @@ class ImportSource {
  public:
   // `store` must outlive the source. `held` is the version vector of the importing replica. Without
   // one, every write is missing that is not known to have reached all members.
-  static Result<ImportSource> open(const BaseView& store, std::optional<VersionVector> held);
+  // The writes to a key that `has_moved` to another store become entries of the conflict log.
+  using KeyTest = std::function<bool(const std::string& key)>;
+  static Result<ImportSource> open(const BaseView& store, std::optional<VersionVector> held,
+                                   const KeyTest& has_moved = nullptr);
 
   // The import is complete when a replica covers this vector.
   const VersionVector& writes() const { return state_.vector; }
@@ -35,11 +38,18 @@ class ImportSource {
   const VersionVector& omitted() const { return omitted_; }
   // The client keys with a missing write, in ascending order.
   const std::vector<std::string>& keys() const { return keys_; }
+  // The same for the keys that have moved, which keys() omits.
+  const std::vector<std::string>& moved_keys() const { return moved_keys_; }
+  // Whether the conflict log can hold all their writes.
+  bool fits_conflict_log() const { return moved_bytes_ <= kConflictLogBytesMax / 2; }
   // Whether a missing write changes a user or a role.
   bool changes_users() const { return changes_users_; }
 
-  // Passes the requests to `send` in order, until it returns false. `session` is a random number.
-  Status each_request(std::uint64_t session, const std::function<bool(const ImportRequest&)>& send,
+  // These pass the requests to `send` in order, until it returns false. `session` is a random
+  // number. The conflicts must be sent first, because the sync marks the moved writes as seen.
+  using Send = std::function<bool(const ImportRequest&)>;
+  Status each_conflict_request(std::uint64_t session, const Send& send) const;
+  Status each_request(std::uint64_t session, const Send& send,
                       std::size_t slice_bytes = kSyncSliceBytes) const;
 
  private:
@@ -51,7 +61,9 @@ class ImportSource {
   VersionVector omitted_;
   std::array<std::vector<std::string>, kBuckets> rows_;
   std::array<std::size_t, kBuckets> bytes_{};
-  std::vector<std::string> keys_;
+  std::vector<std::string> keys_, moved_keys_;
+  std::vector<Loss> moved_;
+  std::size_t moved_bytes_ = 0;
   bool changes_users_ = false;
 };
 

@@ -13,63 +13,47 @@ namespace {
 // A merged timestamp advances the clocks of all members.
 constexpr Micros kImportClockLeadMax = 60 * kSecond;
 
-Refusal import_refusal(Reason reason, const std::string& cause) {
-  return {reason, "refused: " + cause + " Not applied."};
-}
-
-Refusal import_interrupted() {
-  return import_refusal(Reason::kRecovering,
-                        "a restart, a pause or another import has interrupted this import. Run it "
-                        "again.");
-}
-
 }  // namespace
 
 Reply Importer::receive(const ImportRequest& request) {
   if (!request.bytes.empty()) {
-    if (std::optional<Refusal> why = take(request)) return refused(*std::move(why));
+    const auto take = [&](std::string chunk) {
+      return request.conflicts ? take_conflicts(chunk) : take_slice(std::move(chunk), request);
+    };
+    if (std::optional<Refusal> why = chunks_.add(request, take)) return refused(*std::move(why));
   }
   VersionVector replicated = replica_.durable_vector();
   for (const auto& [id, peer] : replica_.peers().all()) replicated.meet(peer.claim.vector);
-  ImportResult result{.conflicts = replica_.books().total()};
+  ImportResult result{.conflicts = replica_.books().log().total()};
+  result.pending = !replica_.conflicts().is_durable();
   put_vector(result.held, replica_.durable_vector());
   put_vector(result.replicated, replicated);
   return succeeded(std::move(result));
 }
 
-std::optional<Refusal> Importer::take(const ImportRequest& request) {
-  const bool continues = request.number != 0;
-  if (continues && (request.session.value != session_ || request.number != next_number_)) {
-    return import_interrupted();
-  }
-  std::string chunk = continues ? chunk_ + request.bytes : request.bytes;
-  if (chunk.size() > kFrameBytesMax) {
-    return import_refusal(Reason::kTooLarge, "a chunk of the import exceeds 16 MiB.");
-  }
-  if (request.ends_chunk) {
-    Result<SyncSlice> slice = unpack_slice(shared_bytes(std::exchange(chunk, {})));
-    if (!slice) return import_refusal(Reason::kInvalid, "a chunk of the import is malformed.");
-    if (std::optional<Refusal> why = check(*slice, request)) return why;
-    switch (replica_.import(*std::move(slice))) {
-      case SyncClient::Import::kBusy:
-        return import_refusal(Reason::kOverloaded, "the node is merging another sync. Try again.");
-      case SyncClient::Import::kInterrupted:
-        return import_interrupted();
-      case SyncClient::Import::kTaken:
-        break;
-    }
-  }
-  session_ = request.session.value;
-  next_number_ = request.number + 1;
-  chunk_.swap(chunk);
+std::optional<Refusal> Importer::take_conflicts(const std::string& chunk) {
+  if (replica_.cluster_version() < ClusterVersion::k4) return import_needs_upgrade();
+  std::optional<std::vector<Loss>> losses = unpack_losses(chunk);
+  if (!losses) return import_malformed();
+  replica_.conflicts().adopt(*std::move(losses));
   return std::nullopt;
+}
+
+std::optional<Refusal> Importer::take_slice(std::string chunk, const ImportRequest& request) {
+  Result<SyncSlice> slice = unpack_slice(shared_bytes(std::move(chunk)));
+  if (!slice) return import_malformed();
+  if (std::optional<Refusal> why = check(*slice, request)) return why;
+  const SyncClient::Import result = replica_.import(*std::move(slice));
+  if (result == SyncClient::Import::kTaken) return std::nullopt;
+  if (result == SyncClient::Import::kInterrupted) return import_interrupted();
+  return import_refusal(Reason::kOverloaded, "the node is merging another sync. Try again.");
 }
 
 std::optional<Refusal> Importer::check(const SyncSlice& slice, const ImportRequest& request) const {
   Reader in(request.omitted);
   const VersionVector omitted = read_vector(in);
   if (!in.done() || slice.full || !slice.trimmed.empty() || slice.forgotten != Stamp()) {
-    return import_refusal(Reason::kInvalid, "a chunk of the import is malformed.");
+    return import_malformed();
   }
   if (!replica_.vector().covers(omitted) && !mutants::import_skips_writes) {
     return import_refusal(Reason::kStale,

@@ -1,5 +1,6 @@
 // Receives the writes of a removed or replaced member from a client (ap/engine/import_source.h),
-// and merges them as a sync. The other members then pull them from this replica.
+// and merges them as a sync. That member's conflict log comes first. The other members then pull
+// both from this replica.
 //
 // A refused request changes nothing, so a client may repeat one that found the replica busy.
 //
@@ -7,10 +8,10 @@
 // to a replica that holds every write that it omits.
 #pragma once
 
-#include <cstdint>
 #include <optional>
 #include <string>
 
+#include "ap/engine/import_chunks.h"
 #include "ap/replica/replica.h"
 #include "core/api/reply.h"
 #include "core/api/request.h"
@@ -25,12 +26,12 @@ class Importer {
   Reply receive(const ImportRequest& request);
 
  private:
-  std::optional<Refusal> take(const ImportRequest& request);
+  std::optional<Refusal> take_slice(std::string chunk, const ImportRequest& request);
+  std::optional<Refusal> take_conflicts(const std::string& chunk);
   std::optional<Refusal> check(const SyncSlice& slice, const ImportRequest& request) const;
 
   Replica& replica_;
-  std::uint64_t session_ = 0, next_number_ = 0;
-  std::string chunk_;  // the pieces of a packed slice so far
+  ImportChunks chunks_;
 };
 
 }  // namespace capstan::ap

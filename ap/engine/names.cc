@@ -52,6 +52,13 @@ std::string Names::node(NodeId id) const {
 
 std::string Names::id(const Dot& dot) const { return to_text(dot, node(dot.actor.node)); }
 
+void Names::annotate(Loss& loss) const {
+  for (Loss::Side* side : {&loss.loser, &loss.winner}) {
+    const NodeId disk = side->tag.dot.actor.node;
+    if (side->member.empty() && members_.contains(disk)) side->member = node(disk);
+  }
+}
+
 std::string Names::text(const VersionVector& vector) const {
   std::string out;
   for (const auto& [actor, sequence] : vector.entries()) {

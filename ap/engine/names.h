@@ -9,6 +9,7 @@
 #include <string>
 
 #include "ap/wire/group.h"
+#include "ap/wire/loss.h"
 #include "core/storage/table.h"
 #include "crdt/version_vector.h"
 
@@ -32,6 +33,8 @@ class Names {
   std::string id(const Dot& dot) const;
   // "n1:1=17 n2:1=9", by node id: equal vectors have equal texts wherever the names are known.
   std::string text(const VersionVector& vector) const;
+  // Stores the known names in an entry, for a reader that may not know them.
+  void annotate(Loss& loss) const;
   static std::string hex(std::uint64_t value);
 
  private:

@@ -379,7 +379,7 @@ void Members::advance_departure() {
 }
 
 void Members::part_from_leaving() {
-  // A rebuild ends on a peer's heartbeat, so it would never end after the last peer has left.
+  // A rebuild ends on a peer's report, so it would never end after the last peer has left.
   if (replica_.filling()) return;
   // Until the Raft log is open, any member may be one of its voters.
   const bool has_log = group_.log_founder().stage != LogFounder::Stage::kWanted;
@@ -387,6 +387,7 @@ void Members::part_from_leaving() {
   std::vector<MemberId> gone;
   for (const GroupMember& each : group_.all()) {
     const MemberId id = each.member.id;
+    if (each.standing == Standing::kLeaving) replica_.conflicts().hurry();
     const bool needed = in_log_ && std::ranges::find(*in_log_, id) != in_log_->end();
     if (each.standing == Standing::kLeaving && !needed && replica_.took_over(id) &&
         has_latest_writes(replica_, id)) {
@@ -473,7 +474,7 @@ bool Members::accepts_while_leaving(const MemberChangeRequest& request,
          config_.cluster_version() >= ClusterVersion::k2 && forces_out(request, there);
 }
 
-// A rebuild ends on a peer's heartbeat, so a peer must remain.
+// A rebuild ends on a peer's report, so a peer must remain.
 bool Members::accepts_while_rebuilding(const MemberChangeRequest& request,
                                        const Membership& there) const {
   const auto remains = [&](MemberId id) { return counts(id) && there.reachable(id); };

@@ -14,42 +14,6 @@
 #include "datatypes/element.h"
 
 namespace capstan::ap {
-namespace {
-
-constexpr std::size_t kLosersMax = 1'000'000;
-
-std::string number_key(std::uint64_t number) {
-  std::string key;
-  put_u64_be(key, number);
-  return key;
-}
-
-std::string encode_loss(const Loss& loss) {
-  std::string out;
-  put_u8(out, loss.bodies_kept ? 1 : 0);
-  put_bytes(out, loss.key);
-  put_bytes(out, encode_cell(loss.loser));
-  put_bytes(out, encode_cell(loss.winner));
-  return out;
-}
-
-Loss decode_loss(ByteView bytes) {
-  Reader in(bytes);
-  Loss loss;
-  loss.bodies_kept = in.u8() == 1;
-  loss.key = in.bytes();
-  loss.loser = decode_cell(in.bytes());
-  loss.winner = decode_cell(in.bytes());
-  CAPSTAN_ASSERT(in.done());
-  return loss;
-}
-
-std::size_t body_bytes(const Loss& loss) {
-  return loss.bodies_kept ? loss.key.size() + loss.loser.value.size() + loss.winner.value.size()
-                          : 0;
-}
-
-}  // namespace
 
 void DotSet::insert(const Dot& dot) {
   const ChunkId wanted{dot.actor, dot.sequence.value / kChunkDots};
@@ -94,18 +58,7 @@ void DotSet::for_each(const std::function<void(const Dot&)>& visit) const {
 }
 
 void Books::load() {
-  table_.scan(Space::kConflict, {}, {}, [&](ByteView key, ByteView value) {
-    const std::uint64_t number = Reader(key).u64_be();
-    const Loss loss = decode_loss(value);
-    losers_.insert(loss.loser.tag.dot);
-    body_bytes_ += body_bytes(loss);
-    next_ = number + 1;
-    if (!loss.bodies_kept) {
-      first_body_ = number + 1;
-      ++dropped_;
-    }
-    return true;
-  });
+  log_.load();
   superseded_.load(table_);
   expired_.load(table_);
   merged_.load(table_);
@@ -148,13 +101,13 @@ WriteFate Books::fate(const Dot& dot) const {
   if (misrouted_.dots().contains(dot)) return WriteFate::kLost;
   if (expired_.dots().contains(dot)) return WriteFate::kExpired;
   if (superseded_.dots().contains(dot)) return WriteFate::kSuperseded;
-  if (losers_.contains(dot)) return WriteFate::kLost;
+  if (log_.has({dot})) return WriteFate::kLost;
   if (additions_.contains(dot) || merged_.dots().contains(dot)) return WriteFate::kMerged;
   return WriteFate::kNowhere;
 }
 
 bool Books::all_kept() const {
-  return losers_.size() < kLosersMax &&
+  return !log_.is_full() &&
          std::ranges::none_of(
              std::array{&superseded_, &expired_, &merged_, &old_deletes_},
              [](const SavedDots* each) { return each->dots().full(); });
@@ -195,7 +148,8 @@ WriteFate Books::of_content(ByteView key) {
   return merges ? WriteFate::kMerged : WriteFate::kSurvived;
 }
 
-void Books::lost(const std::string& key, const Cell& loser, const Cell& winner) {
+void Books::lost(const std::string& key, const Cell& loser, const Cell& winner,
+                 std::int64_t expires_ms) {
   // Both have removed a value that they had seen, and it is gone.
   if (of_content(key) == WriteFate::kMerged) return merged(loser.tag.dot);
   if (has_hidden_register(loser)) return expired(loser.tag.dot);
@@ -203,69 +157,36 @@ void Books::lost(const std::string& key, const Cell& loser, const Cell& winner) 
   if (loser.deletes && loser.tag.stamp.value % 2 == 1) return merged(loser.tag.dot);
   // Two deletes have the same effect, so neither is lost.
   if (loser.deletes && winner.deletes) return merged(loser.tag.dot);
-  Loss loss{key, without_marks(loser), without_marks(winner)};
+  const auto side_of = [](Cell cell) {
+    return Loss::Side{cell.tag, cell.deletes, std::move(cell.value)};
+  };
+  Loss loss{key, side_of(without_marks(loser)), side_of(without_marks(winner)), expires_ms};
   // All rows of the initial snapshot share one dot. Each replica derives the same ID from the key.
   if (is_beginning(loser.tag.dot)) loss.loser.tag.dot.sequence = {2 + (xxh3(key) >> 12)};
-  log_loss(loss);
+  log_.add(loss);
 }
 
-void Books::addition_lost(const std::string& key, const Dot& addition, const LwwTag& winner) {
-  Loss loss{key, {}, {}};
-  loss.loser.tag = {winner.stamp, addition};
-  loss.loser.value = data::added_element(key).value_or("");
-  loss.winner.tag = winner;
-  loss.winner.deletes = true;
-  log_loss(loss);
+Loss lost_addition(const std::string& key, const Dot& addition, const LwwTag& winner) {
+  return {key,
+          {{winner.stamp, addition}, false, data::added_element(key).value_or("")},
+          {winner, true}};
 }
 
-bool Books::misrouted(const std::string& key, const LwwTag& tag, const std::string& value,
-                      bool is_increment) {
-  if (misrouted_.dots().contains(tag.dot)) return false;
-  misrouted_.insert(tag.dot);
+void Books::increment_lost(const std::string& key, const Dot& dot, std::string amount,
+                           const Cell& winner) {
+  if (of_content(key) == WriteFate::kMerged) return merged(dot);
+  log_.add({key,
+            {{{}, dot}, false, std::move(amount)},
+            {winner.tag, !winner.live(), winner.live() ? text_of(winner, key) : ""}});
+}
+
+bool Books::misrouted(const Loss& loss) {
+  if (misrouted_.dots().contains(loss.loser.tag.dot)) return false;
+  misrouted_.insert(loss.loser.tag.dot);
   additions_settled_ = false;
-  Loss loss{key, {}, {}};
-  loss.loser.tag = tag;
-  loss.loser.value = value;
-  loss.winner.tag.stamp = tag.stamp;
-  loss.winner.value = is_increment ? kMisroutedIncrement : kMisroutedWrite;
-  log_loss(loss);
-  last_misrouted_ = total();
+  log_.add(loss);
+  last_misrouted_ = log_.total();
   return true;
-}
-
-bool Books::has_stored_misrouted(const Base& base) const {
-  if (last_misrouted_ + losers_.size() < next_) return true;  // none, or it has left the log
-  const auto stored = base.get(Space::kConflict, number_key(last_misrouted_));
-  return stored && stored->has_value();
-}
-
-void Books::log_loss(const Loss& loss) {
-  if (!losers_.insert(loss.loser.tag.dot).second) return;
-  body_bytes_ += body_bytes(loss);
-  table_.put(Space::kConflict, number_key(next_++), encode_loss(loss));
-  keep_within_budget();
-}
-
-void Books::keep_within_budget() {
-  while (body_bytes_ > kConflictLogBytesMax && first_body_ < next_) {
-    const std::string key = number_key(first_body_++);
-    const auto stored = table_.get(Space::kConflict, key);
-    if (!stored) continue;
-    Loss loss = decode_loss(*stored);
-    body_bytes_ -= body_bytes(loss);
-    loss.bodies_kept = false;
-    loss.loser.value.clear();
-    loss.winner.value.clear();
-    ++dropped_;
-    table_.put(Space::kConflict, key, encode_loss(loss));
-  }
-  while (losers_.size() > kLosersMax) {
-    const std::string key = number_key(next_ - losers_.size());
-    const auto stored = table_.get(Space::kConflict, key);
-    CAPSTAN_ASSERT(stored);
-    losers_.erase(decode_loss(*stored).loser.tag.dot);
-    table_.erase(Space::kConflict, key);
-  }
 }
 
 void Books::collected(const std::string& key, const LwwTag& tag) {
@@ -273,21 +194,10 @@ void Books::collected(const std::string& key, const LwwTag& tag) {
   if (const std::optional<Dot> evicted = deletes_.add(key, tag)) old_deletes_.insert(*evicted);
 }
 
-std::vector<std::pair<std::uint64_t, Loss>> Books::losses(std::uint64_t after,
-                                                          std::size_t limit) const {
-  std::vector<std::pair<std::uint64_t, Loss>> out;
-  table_.scan(Space::kConflict, number_key(after + 1), {}, [&](ByteView key, ByteView value) {
-    if (out.size() >= limit) return false;
-    out.emplace_back(Reader(key).u64_be(), decode_loss(value));
-    return true;
-  });
-  return out;
-}
-
 void Books::for_each_lost(const std::function<void(const Dot&)>& visit) const {
-  for (const Dot& dot : losers_) visit(dot);
+  log_.for_each_dot(visit);
   misrouted_.dots().for_each([&](const Dot& dot) {
-    if (!losers_.contains(dot)) visit(dot);
+    if (!log_.has({dot})) visit(dot);
   });
 }
 void Books::for_each_expired(const std::function<void(const Dot&)>& visit) const {

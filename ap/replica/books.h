@@ -54,6 +54,7 @@
 #include "ap/replica/additions.h"
 #include "ap/replica/cell.h"
 #include "ap/replica/collected_deletes.h"
+#include "ap/replica/conflict_log.h"
 #include "core/api/reply.h"
 #include "core/storage/base.h"
 #include "core/storage/table.h"
@@ -87,17 +88,8 @@ class DotSet {
   std::vector<ChunkId> gone_;                             // since it was saved
 };
 
-// One concurrent loss.
-struct Loss {
-  std::string key;
-  Cell loser, winner;  // a lost string has its expiry time as its only sibling
-  bool bodies_kept = true;
-};
-
-// The winner's value in the entry of a misrouted write (node/machine/misrouted_writes.h).
-// The winner has no dot.
-inline constexpr ByteView kMisroutedWrite = "(misrouted write)";
-inline constexpr ByteView kMisroutedIncrement = "(misrouted increment)";
+// An addition to a remove-wins set was concurrent with a removal. Both get the winner's time.
+Loss lost_addition(const std::string& key, const Dot& addition, const LwwTag& winner);
 
 class Books {
  public:
@@ -113,15 +105,21 @@ class Books {
   static WriteFate of_content(ByteView key);
 
   // `loser` and `winner` were concurrent and met here. The same loser counts once.
-  void lost(const std::string& key, const Cell& loser, const Cell& winner);
-  // An addition to a remove-wins set was concurrent with a removal. Both get the winner's time.
-  void addition_lost(const std::string& key, const Dot& addition, const LwwTag& winner);
+  void lost(const std::string& key, const Cell& loser, const Cell& winner,
+            std::int64_t expires_ms = 0);
+  void addition_lost(const std::string& key, const Dot& addition, const LwwTag& winner) {
+    log_.add(lost_addition(key, addition, winner));
+  }
+  // The value of `winner` lacks this increment, or may lack it.
+  void increment_lost(const std::string& key, const Dot& dot, std::string amount,
+                      const Cell& winner);
   // The write is in the store of another keyspace. It is lost, whatever deletes it there. Returns
   // false if that is already recorded.
-  bool misrouted(const std::string& key, const LwwTag& tag, const std::string& value,
-                 bool is_increment);
+  bool misrouted(const Loss& loss);
   // Whether a checkpoint has stored all these entries.
-  bool has_stored_misrouted(const Base& base) const;
+  bool has_stored_misrouted(const Base& base) const {
+    return log_.is_stored(base, last_misrouted_);
+  }
   // A write that had seen `dot` replaced it as present content.
   void superseded(const Dot& dot) { superseded_.insert(dot); }
   // Its key came to its end.
@@ -146,10 +144,8 @@ class Books {
   CollectedDeletes& deletes() { return deletes_; }
   const CollectedDeletes& deletes() const { return deletes_; }
 
-  std::uint64_t total() const { return next_ - 1; }
-  std::uint64_t dropped() const { return dropped_; }
-  // From number `after` + 1 on, ascending.
-  std::vector<std::pair<std::uint64_t, Loss>> losses(std::uint64_t after, std::size_t limit) const;
+  ConflictLog& log() { return log_; }
+  const ConflictLog& log() const { return log_; }
   void for_each_lost(const std::function<void(const Dot&)>& visit) const;
   void for_each_expired(const std::function<void(const Dot&)>& visit) const;
   void for_each_superseded(const std::function<void(const Dot&)>& visit) const;
@@ -179,15 +175,8 @@ class Books {
     DotSet dots_;
   };
 
-  void log_loss(const Loss& loss);
-  void keep_within_budget();
-
   Table& table_;
-  std::uint64_t next_ = 1;        // number of the next loss
-  std::uint64_t first_body_ = 1;  // losses below have no bodies any more
-  std::uint64_t dropped_ = 0;
-  std::size_t body_bytes_ = 0;
-  std::set<Dot> losers_;
+  ConflictLog log_{table_};
   SavedDots superseded_{"ap.s"}, expired_{"ap.x"}, merged_{"ap.u"};
   SavedDots old_deletes_{"ap.d"};  // that have left deletes_ for want of space
   SavedDots misrouted_{"ap.v"};

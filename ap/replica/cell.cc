@@ -9,7 +9,8 @@
 //              ap/replica/expiry_mark.cc), [unless flag 4: u64 HLC, dot],
 //              [flag 2: counter], [flag 16: siblings], [unless flag 32: v create revision],
 //              v mod revision, [unless flag 32: v version], rest value
-//   conflict = u8 values retained, b key, b losing cell, b winning cell
+//   conflict = u8 values retained, b key, b losing cell, b winning cell,
+//              [cluster version 4, if copied: b name of the losing and b of the winning member]
 //
 // A losing register that had a TTL has one sibling, which holds its deadline.
 //

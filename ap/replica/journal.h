@@ -27,6 +27,7 @@ class Journal {
     std::uint64_t group = 0;
     bool keeps_back = false;
     std::uint64_t past_lives = 0;
+    ConflictSummary conflicts = {};
   };
 
   // WAL replay produces no output, because the original run has produced it.

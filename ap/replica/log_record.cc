@@ -23,6 +23,8 @@
 //   11 retired actors                 vector
 //   12 voter state (cluster version 3)
 //                                     The value of "ap.q"
+//   13 copied conflicts (cluster version 4)
+//                                     Entries as in ap/wire/loss.h
 //
 // Replay skips dots that are already covered, and buckets and requests whose last part is missing.
 // After a WAL gap, it checks the causal dependencies of deltas again and ignores chunks, up to the
@@ -92,6 +94,9 @@ std::string mark_episode(const std::string& encoded) {
   return framed(RecordKind::kEpisode, encoded);
 }
 std::string mark_voter(const std::string& row) { return framed(RecordKind::kVoter, row); }
+std::string mark_conflicts(const std::vector<Loss>& losses) {
+  return framed(RecordKind::kConflicts, pack_losses(losses));
+}
 
 Result<LogRecord> read_record(const RecoveredRecord& record) {
   const std::string joined = record.body ? record.head + *record.body : record.head;
@@ -136,6 +141,9 @@ Result<LogRecord> read_record(const RecoveredRecord& record) {
       break;
     case RecordKind::kEpisode:
       out.episode = inner.raw(inner.left());
+      break;
+    case RecordKind::kConflicts:
+      while (inner.ok() && !inner.done()) out.losses.push_back(read_loss(inner));
       break;
     default:
       in.reject();

@@ -27,6 +27,7 @@ enum class RecordKind : std::uint8_t {
   kBroughtBack = 10,  // kDelta: as kLocal, of what a damaged base still held (ap/replica/refill.h)
   kPastLives = 11,    // kMark: lives that are over, which deltas from here on may name
   kVoter = 12,        // kMark: the row kVoterName; needs cluster version 3
+  kConflicts = 13,    // kMark: entries of another conflict log; needs cluster version 4
 };
 
 // Numbers in a kInUse record, which release 0.1.0 ignores. An even number ends the provisional
@@ -56,6 +57,7 @@ struct LogRecord {
   VersionVector past_lives;  // kPastLives (ap/replica/past_lives.h)
   std::string episode;       // kEpisode
   std::string row;           // kBroughtBack: that is done with it; kVoter: its value
+  std::vector<Loss> losses;  // kConflicts
   SharedBytes packed;        // kDelta records
 };
 
@@ -71,6 +73,7 @@ std::string mark_of_group(const std::string& group);
 std::string mark_past_lives(const VersionVector& list);
 std::string mark_episode(const std::string& encoded);
 std::string mark_voter(const std::string& row);
+std::string mark_conflicts(const std::vector<Loss>& losses);
 
 // Takes head and body as the log gave them back. kMalformed.
 Result<LogRecord> read_record(const RecoveredRecord& record);

@@ -29,6 +29,7 @@ struct Claim {
   std::uint64_t group = 0;
   bool keeps_back = false;
   Actor you;
+  ConflictSummary conflicts = {};
 };
 
 class PeerTable {

@@ -4,6 +4,7 @@
 #include <utility>
 #include <vector>
 
+#include "ap/replica/late_write.h"
 #include "ap/replica/log_record.h"
 #include "ap/replica/moment.h"
 #include "ap/replica/user_rows.h"
@@ -52,15 +53,8 @@ bool Rebuild::has_own_history() const {
   return true;
 }
 
-void Rebuild::check_filled() {
+void Rebuild::end_filling() {
   if (!state_.filling) return;
-  bool all = true, some = false;
-  for (const auto& [id, peer] : peers_.all()) {
-    const bool covered = peer.heard && causal_.vector().covers(peer.claim.vector);
-    all = all && covered;
-    some = some || (covered && !peer.claim.vector.empty());
-  }
-  if (!all && !some) return;
   mark_filled();
   journal_.log_mark(mark_of(RecordKind::kInUse, causal_.actor(), kRebuildEnds));
   journal_.report({false, "filled", "this replica has been rebuilt from its peers"});
@@ -130,17 +124,16 @@ void Rebuild::restore(const std::string& row, const Cell& salvaged) {
   repeat_reset(key, salvaged.counter);
   const bool expired = has_expired(row, salvaged);
   // The register of a key still replaces an older value, and then expires.
-  if (salvaged.has_register() && (is_missing(winner) || origin_lacks_it) &&
-      (!expired || salvaged.deletes || !is_element(key))) {
-    restore_register(row, salvaged);
+  if (salvaged.has_register() && (is_missing(winner) || origin_lacks_it)) {
+    restore_register(row, salvaged, expired && is_element(key));
   }
   // A mark does not return, because it would hide rows here that a peer has renewed. What the peers
   // hold of the key expires by their own deadline.
   const Counter visible = salvaged.visible_counter();
   for (const CounterSlot& slot : visible.slots()) {
-    if (!slot.live() || !is_missing(slot.dot()) || expired) continue;
+    if (!slot.live() || !is_missing(slot.dot())) continue;
     const bool is_shared = seen.covers(Dot{slot.actor, slot.begun});
-    restore_slot(key, is_shared ? *salvaged.counter.find(slot.actor) : slot);
+    restore_slot(key, is_shared ? *salvaged.counter.find(slot.actor) : slot, expired);
   }
   if (salvaged.marked && !mutants::marks_salvaged) return;
   for (Sibling one : salvaged.siblings.all()) {
@@ -170,7 +163,7 @@ std::string Rebuild::restored_time(const std::string& salvaged) const {
   return encode_moment(time);
 }
 
-void Rebuild::restore_register(const std::string& row, const Cell& salvaged) {
+void Rebuild::restore_register(const std::string& row, const Cell& salvaged, bool expired) {
   const std::string key = key_of(row);
   const std::optional<Cell> now = cells_.load(key);
   const bool occupied = now && now->has_register();
@@ -179,16 +172,23 @@ void Rebuild::restore_register(const std::string& row, const Cell& salvaged) {
   collected.deletes = true;
   const Cell& rival = occupied ? *now : collected;
   const bool is_restored =  // by another replica
-      salvaged.tag.stamp == rival.tag.stamp && !rival.deletes && salvaged.value == rival.value;
-  if (salvaged.tag.stamp > rival.tag.stamp) {
+      salvaged.tag.stamp == rival.tag.stamp && salvaged.deletes == rival.deletes &&
+      salvaged.value == rival.value;
+  using enum LateWrite::Kind;
+  const Verdict verdict = verdict_on({.kind = salvaged.deletes ? kDelete : kValue,
+                                      .is_known = is_restored,
+                                      .has_expired = expired,
+                                      .stamp = salvaged.tag.stamp,
+                                      .rival = rival.tag.stamp});
+  if (verdict == Verdict::kMerge) {
     if (occupied) cells_.books().lost(key, rival, salvaged);
     // A delete also returns for an absent key, because another replica may yet restore the value.
     const Dot restored = writer_.rewrite(key, salvaged, salvaged.tag.stamp);
     if (!salvaged.deletes) restore_expiry(row, salvaged.tag.dot, restored);
-  } else if (is_restored) {
+  } else if (is_restored && !salvaged.deletes) {
     const bool by_peer = rival.tag.dot.actor.node != causal_.node();
     if (by_peer && has_missing_expiry(row)) restore_expiry(row, salvaged.tag.dot, rival.tag.dot);
-  } else if (!salvaged.deletes) {
+  } else if (verdict == Verdict::kConflict) {
     cells_.books().lost(key, salvaged, rival);
   }
 }
@@ -278,7 +278,8 @@ void Rebuild::repeat_reset(const std::string& key, const Counter& salvaged) {
     const Dot seen{was.actor, was.seen};
     if (was.taken != 0 && peers_.has_node(was.actor.node) &&
         !causal_.context(bucket_of(key)).covers(seen)) {
-      log_uncertain(key, seen, was.taken - (same ? is->total : 0), was.kind, now);
+      const Amount amount = was.taken - (same ? is->total : 0);
+      cells_.books().increment_lost(key, seen, data::counter_text("0", amount, was.kind), now);
     }
     // A slot that has restarted since was reset completely before.
     if (is == nullptr || is->begun > was.begun) continue;
@@ -294,7 +295,7 @@ void Rebuild::repeat_reset(const std::string& key, const Counter& salvaged) {
   if (!part.empty()) writer_.reset(key, part);
 }
 
-void Rebuild::restore_slot(const std::string& key, const CounterSlot& slot) {
+void Rebuild::restore_slot(const std::string& key, const CounterSlot& slot, bool expired) {
   const Cell now = cells_.load(key).value_or(Cell());
   const CounterSlot* known = now.counter.find(slot.actor);
   const bool same = known != nullptr && known->begun == slot.begun;
@@ -303,28 +304,25 @@ void Rebuild::restore_slot(const std::string& key, const CounterSlot& slot) {
     missing.seen = known->last;
     missing.taken = known->total;
   }
-  if (!missing.live() || (known != nullptr && known->begun > slot.begun)) return;
   const Amount rest = missing.value();
   // The peers may have reset and collected their part of the slot, so its amount is unknown.
   const bool collected =
       !same && causal_.context(bucket_of(key)).covers(Dot{slot.actor, slot.begun});
   const bool is_exact = !collected && slot.actor.node == causal_.node();
-  if (is_exact && !mutants::restored_slot_renamed) {
+  using enum LateWrite::Kind;
+  const Verdict verdict =
+      verdict_on({.kind = rest != 0 ? kIncrement : kPresence,
+                  .is_known = !missing.live() || (known != nullptr && known->begun > slot.begun),
+                  .has_expired = expired,
+                  .is_partly_applied = !is_exact});
+  if (verdict == Verdict::kSuperseded) return;
+  if (verdict == Verdict::kConflict) {
+    cells_.books().increment_lost(key, slot.dot(), data::counter_text("0", rest, slot.kind), now);
+  } else if (is_exact && !mutants::restored_slot_renamed) {
     writer_.restore_slot(key, slot);
-  } else if (is_exact || rest == 0) {
-    writer_.add(key, rest, slot.kind);
   } else {
-    log_uncertain(key, slot.dot(), rest, slot.kind, now);
+    writer_.add(key, rest, slot.kind);
   }
-}
-
-// The counter may or may not include `by`.
-void Rebuild::log_uncertain(const std::string& key, const Dot& dot, const Amount& by,
-                            CounterKind kind, const Cell& now) {
-  Cell loser;
-  loser.tag.dot = dot;
-  loser.value = data::counter_text("0", by, kind);
-  cells_.books().lost(key, loser, now);
 }
 
 }  // namespace capstan::ap

@@ -2,7 +2,7 @@
 // then restores the salvaged writes that no peer has.
 //
 // A salvaged write becomes a new write of the current actor, because a retired actor must not issue
-// dots. It takes the place that the original would have had:
+// dots. It takes the place that the original would have had (ap/replica/late_write.h):
 //
 //   register   The old timestamp decides. If the key is absent, the timestamp must be later than
 //              its collected deletes. Otherwise the value goes to the conflict log. It keeps its
@@ -62,8 +62,8 @@ class Rebuild {
   // true for the current actor.
   bool has_own_history() const;
 
-  // Ends the filling if the replica has all that one peer has, or if all peers are empty.
-  void check_filled();
+  // node/lifecycle/replica_fill.h decides when.
+  void end_filling();
   // Restores a limited number of salvaged rows.
   void tick();
   // WAL replay calls these too.
@@ -77,15 +77,13 @@ class Rebuild {
   bool has_expired(const std::string& row, const Cell& salvaged) const;
   void restore(const std::string& row, const Cell& salvaged);
   std::string restored_time(const std::string& salvaged) const;
-  void restore_register(const std::string& row, const Cell& salvaged);
+  void restore_register(const std::string& row, const Cell& salvaged, bool expired);
   bool replaces_expiry(const std::string& name, const Sibling& salvaged,
                        const Siblings& current) const;
   void restore_expiry(const std::string& row, const Dot& original, const Dot& restored);
   bool has_missing_expiry(const std::string& row) const;
   void repeat_reset(const std::string& key, const Counter& salvaged);
-  void restore_slot(const std::string& key, const CounterSlot& slot);
-  void log_uncertain(const std::string& key, const Dot& dot, const Amount& by, CounterKind kind,
-                     const Cell& now);
+  void restore_slot(const std::string& key, const CounterSlot& slot, bool expired);
 
   Table& table_;  // for Space::kMeta only
   Journal& journal_;

@@ -11,6 +11,7 @@
 #include "ap/wire/packed.h"
 #include "core/util/check.h"
 #include "core/util/hash.h"
+#include "datatypes/counter_text.h"
 #include "datatypes/element.h"
 
 namespace capstan::ap {
@@ -249,7 +250,9 @@ void RemoteApplier::merge(Bucket bucket, const std::string& key, Cell&& incoming
   if (local.marked && incoming.has_register() && incoming.tag.dot == local.tag.dot) {
     merged.outcome = RegisterMerge::kSuperseded;  // by the same write, with its value
   }
-  cells_.store(bucket, key, std::move(merged).result(local, std::move(incoming)), old, cause);
+  Cell result = std::move(merged).result(local, std::move(incoming));
+  if (!result.counter.empty()) note_hidden_increments(key, result);
+  cells_.store(bucket, key, std::move(result), old, cause);
 }
 
 // The decision reads no clock, so WAL replay repeats it. It ignores a time that the same sync has
@@ -289,15 +292,27 @@ void RemoteApplier::note_replaced(const Dot& dot, Source source) {
 }
 
 // The origin of a lost write has its expiry time, so at least its conflict log keeps it.
-Cell RemoteApplier::with_expiry(const std::string& key, Cell loser) const {
-  if (is_element(key) || loser.deletes || !cells_.expiries().any()) return loser;
+std::int64_t RemoteApplier::deadline_of(const std::string& key, const Cell& loser) const {
+  if (is_element(key) || loser.deletes || !cells_.expiries().any()) return 0;
   const std::optional<Cell> row = cells_.load(expiry_name(key));
   const std::optional<Moment> expiry = row ? latest_moment(*row, loser.tag.dot) : std::nullopt;
-  if (expiry && expiry->ms < kNever) {
-    loser = without_marks(std::move(loser));
-    loser.siblings.assign(loser.tag.dot, encode_moment({expiry->ms, 0, loser.tag.dot}));
+  return expiry && expiry->ms < kNever ? expiry->ms : 0;
+}
+
+// A value that is no number hides the concurrent increments. Only their writer knows that a slot
+// has its final sum, unless it has retired.
+void RemoteApplier::note_hidden_increments(const std::string& key, const Cell& cell) {
+  if (!content_of(cell) || cell.marked || mutants::hidden_increment_unlisted) return;
+  for (const CounterSlot& slot : cell.counter.slots()) {
+    const bool is_final = slot.actor.node == causal_.node() ||
+                          (!journal_.replaying() && stability_.is_retired(slot.actor));
+    if (!is_final || !slot.live() || slot.value() == 0) continue;
+    if (slot.kind == CounterKind::kScore || data::exact_value(cell.value, CounterKind::kFloat)) {
+      return;
+    }
+    cells_.books().increment_lost(key, slot.dot(), data::counter_text("0", slot.value(), slot.kind),
+                                  cell);
   }
-  return loser;
 }
 
 void RemoteApplier::note_register(const std::string& key, RegisterMerge outcome, const Cell& local,
@@ -306,9 +321,9 @@ void RemoteApplier::note_register(const std::string& key, RegisterMerge outcome,
     case RegisterMerge::kUnchanged:
       return;
     case RegisterMerge::kIncomingLost:
-      return cells_.books().lost(key, with_expiry(key, incoming), local);
+      return cells_.books().lost(key, incoming, local, deadline_of(key, incoming));
     case RegisterMerge::kLocalLost:
-      return cells_.books().lost(key, with_expiry(key, local), incoming);
+      return cells_.books().lost(key, local, incoming, deadline_of(key, local));
     case RegisterMerge::kSuperseded:
       return note_replaced(local.tag.dot, sender.source);
     case RegisterMerge::kCreated:

@@ -77,7 +77,8 @@ class RemoteApplier {
   void drop(const std::string& key, const Dot& dot, bool sender_saw);
   void merge(Bucket bucket, const std::string& key, Cell&& incoming, const Sender& sender);
   void overrule_marks(Bucket bucket, const std::string& key, const Cell& local, Cell& incoming);
-  Cell with_expiry(const std::string& key, Cell loser) const;
+  std::int64_t deadline_of(const std::string& key, const Cell& loser) const;
+  void note_hidden_increments(const std::string& key, const Cell& cell);
   void note_register(const std::string& key, RegisterMerge outcome, const Cell& local,
                      const Cell& incoming, const Sender& sender);
   void note_counter(const std::string& key, const Counter& local, const Counter& incoming,

@@ -41,6 +41,7 @@ void Replica::tick() {
   client_.request_if_due();
   stale_.write_deletes();  // those that WAL replay has queued
   rebuild_.tick();
+  if (cluster_version() >= ClusterVersion::k4 && !client_.paused()) conflicts_.tick();
   const bool collects = ticks_ % kCollectTicks == 0 || tombstones() > kTombstoneBacklog;
   if (collects && !server_.serves_full_sync() && !awaits_member_list(peers_, options_.member)) {
     stability_.collect(withholds_writes());
@@ -73,7 +74,8 @@ void Replica::recover(const Recovered& recovered) {
   provisional_.load(table_, vector());
   rebuild_.load();
 
-  WalReplay replay(table_, peers_, causal_, provisional_, exposed_, rebuild_, applier_);
+  WalReplay replay(table_, peers_, causal_, provisional_, exposed_, rebuild_, applier_,
+                   books().log());
   journal_.set_replaying(true);
   const bool gap = replay.run(recovered);
   journal_.set_replaying(false);
@@ -107,7 +109,8 @@ void Replica::begun(const Actor& origin) {
 
 Journal::Summary Replica::summary() const {
   return {vector(), digest(),     ahead_hash(),       stability_.forgotten(),
-          wall(),   group_hash(), withholds_writes(), causal_.retired().name()};
+          wall(),   group_hash(), withholds_writes(), causal_.retired().name(),
+          books().log().summary()};
 }
 
 Ready Replica::take_ready(bool pushes) {
@@ -166,6 +169,7 @@ void Replica::remove_peer(MemberId peer) {
   client_.remove_peer(peer);
   pusher_.remove_peer(peer);
   stability_.remove_peer(peer);
+  conflicts_.reset_peer(peer);
   exposed_.remove_peer(peer);
   peers_.remove(peer);
 }
@@ -211,6 +215,7 @@ bool Replica::handed_over() const {
 bool Replica::took_over(MemberId peer) const {
   const Claim* claim = stability_.settled(peer);
   if (claim == nullptr || claim->keeps_back) return false;
+  if (!conflicts_.has_log_of(peer) && !mutants::conflicts_left_behind) return false;
   const auto has_seen_marks = [&](const std::string& key) {
     const Cell cell = load(key).value_or(Cell());
     return std::ranges::all_of(cell.siblings.all(),
@@ -255,6 +260,9 @@ Beat Replica::beat(MemberId to) const {
   out.exposed = exposed_.sound_actor() != actor();
   out.group = durable.group;
   out.past_lives = durable.past_lives;
+  if (cluster_version() >= ClusterVersion::k4) {
+    out.conflicts = all_durable ? books().log().summary() : durable.conflicts;
+  }
   if (const PeerTable::Peer* peer = peers_.find(to)) {
     // The peer concludes from `you` that no more writes of its earlier actors will appear here.
     const bool durably_known = all_durable || journal_.is_persisted(peer->actor_since);
@@ -282,6 +290,7 @@ bool Replica::receive(MemberId from, const Beat& beat) {
   if (!peers_.accept_actor(from, beat.actor, journal_.next_number())) return false;
   if (restarted) {
     stability_.reset_peer(from);
+    conflicts_.reset_peer(from);
     client_.cancel(from);
     buffer_.drop_if(
         [&](MemberId, const Actor& origin) { return peers_.is_earlier_actor(from, origin); });
@@ -300,7 +309,6 @@ bool Replica::receive(MemberId from, const Beat& beat) {
                      "equal version vectors with different contents: a replica is corrupted"});
   }
   client_.claim_changed(from);
-  rebuild_.check_filled();
   return restarted;
 }
 

@@ -41,6 +41,7 @@
 #include <utility>
 #include <vector>
 
+#include "ap/replica/conflict_exchange.h"
 #include "ap/replica/rebuild.h"
 #include "ap/replica/sync_client.h"
 #include "ap/replica/sync_server.h"
@@ -199,6 +200,7 @@ class Replica {
   std::uint64_t returned() const { return applier_.resurrections(); }
   // See ap/replica/rebuild.h.
   bool filling() const { return rebuild_.filling(); }
+  void end_filling() { rebuild_.end_filling(); }
   bool keeps_back() const { return rebuild_.has_salvage(); }
   // Until this is true, the data directory could be an old copy.
   bool knows_itself() const { return rebuild_.has_own_history(); }
@@ -208,6 +210,8 @@ class Replica {
   void pause_pulls(bool paused) { client_.pause(paused); }
   Books& books() { return cells_.books(); }
   const Books& books() const { return cells_.books(); }
+  ConflictExchange& conflicts() { return conflicts_; }
+  const ConflictExchange& conflicts() const { return conflicts_; }
   const PeerTable& peers() const { return peers_; }
   // What `peer` has reported durable.
   VersionVector held_by(MemberId peer) const;
@@ -225,7 +229,7 @@ class Replica {
   std::uint64_t durable_group_hash() const { return journal_.durable().group; }
   // Whether the peer has reported its state under the current membership, and that is durable here.
   bool met(MemberId peer) const { return stability_.settled(peer) != nullptr; }
-  // As met(), and the peer has no salvaged writes left to restore and no renewed contents to send.
+  // As met(), and the peer has no salvaged writes, renewed contents or conflicts left to send.
   bool took_over(MemberId peer) const;
   // Whether every peer that holds `writes` may still lack the contents that they have renewed.
   bool may_owe_contents(const VersionVector& writes) const;
@@ -289,6 +293,7 @@ class Replica {
   ProvisionalWrites provisional_;
   ExposedWrites exposed_{provisional_};
   Stability stability_{journal_, peers_, causal_, cells_};
+  ConflictExchange conflicts_{journal_, peers_, stability_, cells_.books().log()};
   Pusher pusher_{options_, journal_, exposed_};
   LocalWriter writer_{options_, journal_, peers_, causal_, cells_, provisional_, exposed_, pusher_};
   TimestampRepair timestamps_{journal_, peers_, causal_, cells_, provisional_, exposed_, writer_};

@@ -97,14 +97,6 @@ bool Stability::is_retired(const Actor& actor) const {
   return actor != causal_.actor() && !peers_.member_of(actor);
 }
 
-bool Stability::must_pull_first(MemberId peer, const VersionVector& theirs) const {
-  const auto is_missing = [this](const VersionVector::Entry& entry) {
-    return is_retired(entry.first) && !causal_.vector().covers({entry.first, entry.second});
-  };
-  return peers_.at(peer).forgotten < forgotten_ && !theirs.covers(trimmed_) &&
-         std::ranges::any_of(theirs.entries(), is_missing) && !mutants::horizon_sent_first;
-}
-
 void Stability::list_retired() {
   if (!peers_.all_heard()) return;  // the current actors are not all known
   VersionVector list;

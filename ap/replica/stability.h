@@ -48,13 +48,11 @@ class Stability {
   const VersionVector& trimmed() const { return trimmed_; }
   // The timestamp of the latest collected tombstone.
   Stamp forgotten() const { return forgotten_; }
+  Stamp forgotten_by(MemberId peer) const { return peers_.at(peer).forgotten; }
   void raise_horizon(const VersionVector& trimmed, Stamp forgotten);
 
   // Whether no member is known to write as `actor`.
   bool is_retired(const Actor& actor) const;
-  // Whether a full sync could make `peer` discard writes of `theirs` that this replica lacks
-  // (ap/replica/stale_writes.h). It cannot hold in both directions once heartbeats have arrived.
-  bool must_pull_first(MemberId peer, const VersionVector& theirs) const;
   // Updates the list of retired actors whose writes all members have (ap/replica/past_lives.h).
   void list_retired();
 

@@ -3,13 +3,18 @@
 #include <algorithm>
 #include <utility>
 
+#include "ap/replica/late_write.h"
 #include "ap/wire/mutants.h"
 #include "datatypes/counter_text.h"
 
 namespace capstan::ap {
 namespace {
 
-bool has_sum(const CounterSlot& slot) { return slot.total != slot.taken; }
+Verdict verdict_on_partly_seen(const CounterSlot& slot) {
+  using enum LateWrite::Kind;
+  return verdict_on(
+      {.kind = slot.total != slot.taken ? kIncrement : kPresence, .is_partly_applied = true});
+}
 
 // Whether `seen` has the start of the slot but not its end. A slot that records a reset itself is
 // trusted: the reset usually took everything, and otherwise the replicas differ until a comparison.
@@ -21,7 +26,7 @@ bool is_partly_seen(const CounterSlot& slot, const BucketContext& seen) {
 
 // A current actor needs no check, because of ap/replica/exposed_writes.h.
 bool StaleWrites::undoes_delete(const LwwTag& write, Stamp deleted_until) const {
-  return deleted_until != Stamp() && write.stamp <= deleted_until &&
+  return verdict_on({.stamp = write.stamp, .rival = deleted_until}) == Verdict::kConflict &&
          stability_.is_retired(write.dot.actor) && !mutants::outlived_return;
 }
 
@@ -88,7 +93,7 @@ void StaleWrites::discard_slots(const std::string& key, Counter& counter, const 
   counter.drop([&](const CounterSlot& slot) {
     if (!slot.live() || !std::ranges::binary_search(drops, std::pair(key, slot.dot())))
       return false;
-    if (has_sum(slot)) {
+    if (verdict_on_partly_seen(slot) == Verdict::kConflict) {
       log_loss(key, {{}, slot.dot()}, data::counter_text("0", slot.total, slot.kind));
     } else {
       cells_.books().merged(slot.dot());
@@ -110,7 +115,7 @@ void StaleWrites::write_deletes() {
       Counter part;
       part.take(slot);
       writer_.reset(key, part);
-      if (!has_sum(slot)) {
+      if (verdict_on_partly_seen(slot) == Verdict::kMerge) {
         writer_.add(key, 0, slot.kind);  // the element stays present
         continue;
       }

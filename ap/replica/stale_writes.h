@@ -8,16 +8,13 @@
 // A register write is therefore refused if its actor is retired, the other replica has no register
 // for its key, and that replica may have collected a later delete of the key. The write goes to the
 // conflict log, from where it can be restored. The key is deleted again, so that all replicas
-// agree. Either side of a sync can notice first, and both apply the same rule:
+// agree. Either side of a sync can notice first, and both apply ap/replica/late_write.h:
 //
 //   the receiver of the write, by its own list of deleted keys (ap/replica/collected_deletes.h)
 //   the holder of the write, by the list that the other side sends with a full sync
 //
 // A delete that has left the list can concern any key. It does not count against a write whose
 // holder has seen it, or a write that all members once had.
-//
-// Before cluster version 4, a full sync lists no keys. The side with the later GC horizon then
-// pulls before it serves one (Stability::must_pull_first).
 //
 // The same applies to an actor's counter slot that others have partly seen, reset and collected,
 // because the amount that they reset is unknown. A slot without a sum, as in a set, stays present.

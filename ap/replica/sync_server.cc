@@ -6,6 +6,7 @@
 #include <set>
 #include <utility>
 
+#include "ap/replica/legacy_full_sync.h"
 #include "ap/wire/mutants.h"
 #include "ap/wire/packed.h"
 #include "core/util/check.h"
@@ -42,8 +43,9 @@ bool SyncServer::serves_full_sync() const {
 
 void SyncServer::receive(MemberId from, const SyncRequest& request) {
   using Why = SyncRefused::Why;
-  if (exposed_.held_back_from(from) || (options_.cluster_version() < ClusterVersion::k4 &&
-                                        stability_.must_pull_first(from, request.vector))) {
+  if (exposed_.held_back_from(from) ||
+      (options_.cluster_version() < ClusterVersion::k4 &&
+       must_pull_first(stability_, causal_.vector(), from, request.vector))) {
     return journal_.send_sync(from, SyncRefused{request.session, Why::kUnknownSession});
   }
   if (!request.full && !request.vector.covers(stability_.trimmed()) && !mutants::no_horizon) {

@@ -119,6 +119,9 @@ void WalReplay::replay(const LogRecord& record, bool after_gap) {
       return keep_episode(table_, record.episode);
     case RecordKind::kVoter:
       return table_.put(Space::kMeta, kVoterName, record.row);
+    case RecordKind::kConflicts:
+      for (const Loss& loss : record.losses) conflicts_.add(loss);
+      return;
     case RecordKind::kGroup:
       return peers_.set_group(record.group);
     case RecordKind::kPastLives:

@@ -25,14 +25,16 @@ namespace capstan::ap {
 class WalReplay {
  public:
   WalReplay(Table& table, PeerTable& peers, CausalState& causal, ProvisionalWrites& provisional,
-            ExposedWrites& exposed, Rebuild& rebuild, RemoteApplier& applier)
+            ExposedWrites& exposed, Rebuild& rebuild, RemoteApplier& applier,
+            ConflictLog& conflicts)
       : table_(table),
         peers_(peers),
         causal_(causal),
         provisional_(provisional),
         exposed_(exposed),
         rebuild_(rebuild),
-        applier_(applier) {}
+        applier_(applier),
+        conflicts_(conflicts) {}
 
   // Returns true if it found a gap that no earlier start has recovered from. The caller must then
   // choose its actor and call record_gap() before it logs anything else.
@@ -62,6 +64,7 @@ class WalReplay {
   ExposedWrites& exposed_;
   Rebuild& rebuild_;
   RemoteApplier& applier_;
+  ConflictLog& conflicts_;
   std::vector<std::pair<SyncSlice, SliceContext>> parts_;  // of a split bucket
   std::vector<std::pair<LogRecord, Delta>> batch_parts_;
   Actor continuing_actor_;   // its next batch is not the last part

@@ -25,6 +25,7 @@
 
 #include "ap/wire/deleted_keys.h"
 #include "ap/wire/group.h"
+#include "ap/wire/loss.h"
 #include "ap/wire/sketch.h"
 #include "core/util/hash.h"
 #include "core/util/hlc.h"
@@ -87,6 +88,12 @@ struct MemberView {
   friend bool operator==(const MemberView&, const MemberView&) = default;
 };
 
+// The number of the last entry of a conflict log, and a hash of the IDs in the log.
+struct ConflictSummary {
+  std::uint64_t total = 0, digest = 0;
+  friend bool operator==(const ConflictSummary&, const ConflictSummary&) = default;
+};
+
 struct Beat {
   Actor actor;           // of the sender now
   VersionVector vector;  // durable at the sender
@@ -108,6 +115,7 @@ struct Beat {
   // Whether the cluster requires a login (ap/engine/auth_admission.h). Sent from cluster version 2.
   enum class Login : std::uint8_t { kUnknown, kNotRequired, kRequired };
   Login login = Login::kUnknown;
+  ConflictSummary conflicts = {};  // sent from cluster version 4
   friend bool operator==(const Beat&, const Beat&) = default;
 };
 
@@ -256,9 +264,30 @@ struct QuorumVote {
   friend bool operator==(const QuorumVote&, const QuorumVote&) = default;
 };
 
-using Body =
-    std::variant<Delta, Beat, Ping, Pong, PingFor, SyncRequest, SyncMore, SyncSlice, SyncRefused,
-                 Group, Want, Still, Ask, Relayed, SketchWanted, Sketch, QuorumProbe, QuorumVote>;
+// The messages of ap/replica/conflict_exchange.h need cluster version 4.
+struct LossId {
+  Dot dot;
+  bool has_deadline = false;
+  friend bool operator==(const LossId&, const LossId&) = default;
+};
+struct ConflictPull {
+  std::uint64_t after = 0, last = 0;       // entry numbers
+  std::vector<std::uint64_t> wanted = {};  // ascending
+  friend bool operator==(const ConflictPull&, const ConflictPull&) = default;
+};
+struct ConflictPage {
+  static constexpr std::size_t kIdsMax = 1024;
+  Actor actor = {};
+  std::uint64_t after = 0;  // as in the pull
+  std::uint64_t first = 1;  // the number of the first ID
+  std::vector<LossId> ids = {};
+  std::vector<Loss> entries = {};  // the first of the wanted ones
+  friend bool operator==(const ConflictPage&, const ConflictPage&) = default;
+};
+
+using Body = std::variant<Delta, Beat, Ping, Pong, PingFor, SyncRequest, SyncMore, SyncSlice,
+                          SyncRefused, Group, Want, Still, Ask, Relayed, SketchWanted, Sketch,
+                          QuorumProbe, QuorumVote, ConflictPull, ConflictPage>;
 
 struct Message {
   Epoch epoch{1};

@@ -90,6 +90,12 @@ CAPSTAN_AP_MUTANT(late_time_outlasted);  // expired contents take the TTL of a c
 CAPSTAN_AP_MUTANT(lone_joiner_collects);  // it garbage-collects before it knows the members
 CAPSTAN_AP_MUTANT(displaced_actor_kept);  // a running peer stays refused after another disk's beat
 
+// The conflict log
+CAPSTAN_AP_MUTANT(conflicts_not_copied);       // an entry stays on the replica that has logged it
+CAPSTAN_AP_MUTANT(copied_conflicts_unlogged);  // a crash loses the copied entries
+CAPSTAN_AP_MUTANT(conflicts_left_behind);      // a member leaves before its entries are copied
+CAPSTAN_AP_MUTANT(hidden_increment_unlisted);  // an increment of a non-numeric value has no entry
+
 #undef CAPSTAN_AP_MUTANT
 
 }  // namespace capstan::ap::mutants

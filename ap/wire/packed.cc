@@ -51,7 +51,8 @@
 //
 // packed_bodies.cc declares the other messages. Kinds 17 and 18 need cluster version 3, and a
 // heartbeat's login flags need version 2. A no-change heartbeat holds the XXH3-64 of the last
-// heartbeat with its wall time zeroed.
+// heartbeat with its wall time zeroed. Kinds 19 and 20 and a heartbeat's conflict summary need
+// version 4.
 #include "ap/wire/packed.h"
 
 #include <algorithm>

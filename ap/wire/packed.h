@@ -37,6 +37,8 @@ enum class Kind : std::uint8_t {
   kSketch = 16,
   kQuorumProbe = 17,
   kQuorumVote = 18,
+  kConflictPull = 19,
+  kConflictPage = 20,
 };
 Kind kind_of(const Body& body);
 

@@ -50,6 +50,10 @@ void fields(auto io, Like<Beat> auto& b) {
   io.u64(b.past_lives);
   io.varint(b.life, kLifeMax);
   io.list(b.views, kAsView, kApMembersMax);
+  if (!io.has_tail(b.conflicts.total > 0)) return;
+  io.varint(b.conflicts.total, kSequenceMax);
+  io.u64(b.conflicts.digest);
+  io.require(b.conflicts.total > 0);
 }
 
 void fields(auto io, Like<SyncRequest> auto& r) {
@@ -125,6 +129,27 @@ void fields(auto io, Like<QuorumVote> auto& m) {
   io.custom(m.durable, put_vector, read_vector);
 }
 
+void fields(auto io, Like<ConflictPull> auto& m) {
+  io.varint(m.after, kSequenceMax);
+  io.varint(m.last, kSequenceMax);
+  io.list(m.wanted, kAsVarint, ConflictPage::kIdsMax);
+  io.require(std::ranges::is_sorted(m.wanted));
+}
+
+constexpr auto kAsLossId = [](auto io, auto& id) {
+  write_id_fields(io, id.dot);
+  io.flags(id.has_deadline);
+};
+
+void fields(auto io, Like<ConflictPage> auto& m) {
+  io.custom(m.actor, put_actor, read_actor);
+  io.varint(m.after, kSequenceMax);
+  io.varint(m.first, kSequenceMax);
+  io.require(m.after < m.first);
+  io.list(m.ids, kAsLossId, ConflictPage::kIdsMax);
+  io.list(m.entries, [](auto stream, auto& loss) { stream.custom(loss, put_loss, read_loss); });
+}
+
 void fields(auto io, Like<Ping> auto& m) { io.u64(m.number); }
 void fields(auto io, Like<SyncMore> auto& m) { io.u64(m.session); }
 void fields(auto io, Like<Ask> auto& m) { io.flags(m.whole); }
@@ -140,7 +165,7 @@ Result<Body> unpack_fields(Reader& in, const char* error) {
 
 Kind kind_of(const Body& body) {
   // The order of the variant is the order of the numbers.
-  static_assert(std::variant_size_v<Body> == 18);
+  static_assert(std::variant_size_v<Body> == 20);
   return static_cast<Kind>(body.index() + 1);
 }
 
@@ -207,6 +232,10 @@ Result<Body> unpack(Kind kind, SharedBytes bytes) {
       return unpack_fields<QuorumProbe>(in, "malformed AP quorum probe");
     case Kind::kQuorumVote:
       return unpack_fields<QuorumVote>(in, "malformed AP quorum vote");
+    case Kind::kConflictPull:
+      return unpack_fields<ConflictPull>(in, "malformed AP conflict request");
+    case Kind::kConflictPage:
+      return unpack_fields<ConflictPage>(in, "malformed AP conflict page");
     case Kind::kRelayed: {
       constexpr std::size_t kHead = 16;
       Relayed m;

@@ -315,12 +315,16 @@ struct Conflict {
   std::string loser_value, winner_value;
   bool loser_deletes = false, winner_deletes = false;
   Micros loser_wall = 0, winner_wall = 0;
-  std::string rule;  // "lww" or "remove-wins"
+  std::string rule;  // "lww", "remove-wins" or kOrphanRule
   // If `key` is the internal name of an element: its key, type and field (datatypes/row_name.h).
   std::string collection = {}, type = {}, field = {};
   std::string row = {};  // that internal name, where `key` holds the collection instead
   std::int64_t loser_expires_ms = 0;  // the deadline of a lost string; 0: none
+  // Only in the archive: the AP store that has ended, and the prefix of the key's current keyspace.
+  std::uint64_t epoch = 0;
+  std::string keyspace = {};
 };
+inline constexpr std::string_view kOrphanRule = "orphan";
 struct ConflictsResult {
   std::vector<Conflict> conflicts;
   std::uint64_t total = 0, dropped = 0;  // ever recorded; bodies dropped for the byte budget
@@ -382,6 +386,7 @@ struct ImportResult {
   // Encoded version vectors: the writes that are durable on this node, and on every member.
   std::string held = {}, replicated = {};
   std::uint64_t conflicts = 0;  // ever recorded in this node's conflict log
+  bool pending = false;  // some imported conflicts are not durable yet
 };
 
 // A reply is handed on many times on its way, and this one is four times as large as all others.

@@ -256,6 +256,7 @@ struct KeyspaceStep {
     kAbort,    // returning: it stays in AP mode
     kAccount,  // a member's word on its clients' writes around the last change
     kOrphans,  // of a member that was left out: what it alone had, in batches
+    kConflicts,  // cluster version 4: `rows` for cp/state/conflict_archive.h, of the store `about`
   };
   Kind kind = Kind::kReport;
   std::string prefix;
@@ -294,6 +295,7 @@ struct MembersRequest {};
 struct ConflictsRequest {
   std::uint64_t after = 0;  // entry number to start behind; 0: from the first that is kept
   std::size_t limit = 1000;
+  bool archive = false;  // the entries of AP stores that have ended, and the orphans
 };
 // What became of writes; the scorecard asks every node after a heal.
 struct BooksRequest {};
@@ -322,6 +324,8 @@ struct ImportRequest {
   std::string bytes = {};
   bool ends_chunk = false;
   std::string omitted = {};  // an encoded version vector that the replica must cover
+  bool conflicts = false;  // the chunk holds entries of the conflict log instead of a sync
+  std::uint64_t ended_epoch = 0;  // they belong to this AP store, which a switch has ended
 };
 
 // What a client takes along from node to node (AP mode, ap/engine/sessions.h). Answered once all of it

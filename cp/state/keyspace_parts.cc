@@ -136,7 +136,7 @@ void change_fields(auto io, Like<KeyspaceRequest> auto& keyspace) {
 
 void step_fields(auto io, Like<KeyspaceStep> auto& step) {
   using Step = KeyspaceStep::Kind;
-  io.enumeration(step.kind, Step::kOrphans);
+  io.enumeration(step.kind, Step::kConflicts);
   io.bytes(step.prefix);
   io.varint(step.about);
   kAsCopy(io, step.copy);

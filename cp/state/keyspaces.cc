@@ -472,6 +472,10 @@ std::optional<Refusal> Keyspaces::apply(const KeyspaceRequest& change) {
 }
 
 std::optional<Refusal> Keyspaces::apply(const KeyspaceStep& step, const Actor& by) {
+  if (step.kind == KeyspaceStep::Kind::kConflicts) {
+    conflicts_.add(step);
+    return std::nullopt;
+  }
   const PhaseCheck check(rules_, step.prefix);
   const std::string before = encode_progress();
   std::optional<Refusal> refusal = apply_step(step, by);

@@ -25,6 +25,7 @@
 #include "core/api/keyspace.h"
 #include "core/storage/table.h"
 #include "cp/state/command.h"
+#include "cp/state/conflict_archive.h"
 #include "cp/state/lease.h"
 #include "cp/state/mvcc.h"
 #include "cp/state/orphan_store.h"
@@ -111,6 +112,8 @@ class Keyspaces {
   // carries it as its batch, and applies only if it is still the same.
   std::uint64_t orphans_version() const;
   const OrphanExpiry& orphan_expiry() const { return orphans_.expiry(); }
+  const OrphanStore& orphans() const { return orphans_; }
+  const ConflictArchive& conflicts() const { return conflicts_; }
 
  private:
   Keyspaces(Table& table, Mvcc& mvcc, const Leases& leases, KeyspaceRules rules)
@@ -161,6 +164,7 @@ class Keyspaces {
   std::map<Epoch, Carried> carried_;  // by attempt
 
   OrphanStore orphans_{table_, mvcc_, leases_};
+  ConflictArchive conflicts_{table_};
 
   // Of rows that are being forgotten: none is left before this one. Of this object alone, so that
   // it need not pass over what is gone again and again.

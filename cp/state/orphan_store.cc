@@ -7,6 +7,8 @@
 //   "cp/reported/", be64 member       Cluster version 3: the version vector of the first default
 //                                     store that the member's orphan report covers.
 //                                     The member's own actors have the sequence 2^55.
+//   "cp/reported/", be64 member, be64 epoch
+//                                     Cluster version 4: the version vector for any other store
 //   "cp/orphan-ttl/", be64 epoch, key
 //                                     i64 deadline, u64 revision of the merge
 //   "cp/orphan-merged/", be64 epoch, key
@@ -183,6 +185,7 @@ bool OrphanStore::add_report(KeyspaceRule& rule, const KeyspaceStep& step) {
   if (step.last && !step.copy.vector.empty()) {
     std::string name(kReportedPrefix);
     put_u64_be(name, step.copy.member.value);
+    if (ended(rule) != Epoch{1}) put_u64_be(name, ended(rule).value);
     table_.put(Space::kMeta, name, step.copy.vector);
   }
   return true;
@@ -221,6 +224,23 @@ std::vector<Orphan> OrphanStore::list(const KeyspaceRule& rule,
     return action == Action::kOrphans && bytes < kListedBytes;
   });
   return orphans;
+}
+
+void OrphanStore::each_from(const KeyspaceRule& rule, std::uint64_t position,
+                            const std::function<bool(std::uint64_t, const Orphan&)>& visit) const {
+  constexpr std::uint64_t kFirstManual = std::uint64_t{1} << 32;
+  const std::string prefix = rows_of(kOrphanPrefix, rule);
+  const bool manual = position >= kFirstManual;
+  const std::string from = orphan_name(rule, manual, position - (manual ? kFirstManual : 0));
+  table_.scan(Space::kMeta, from, {}, [&](ByteView name, ByteView row) {
+    if (!name.starts_with(prefix)) return false;
+    Reader in(row.substr(1));
+    Orphan orphan;
+    orphan_fields(Fields(in), orphan);
+    const std::uint64_t number = Reader(name.substr(prefix.size() + 1)).u64_be();
+    return visit(number + (is_manual(name) ? kFirstManual : 0),
+                 OrphanExpiry::shown(std::move(orphan)));
+  });
 }
 
 void OrphanStore::each_orphan(const KeyspaceRule& rule, const Visitor& visit) const {

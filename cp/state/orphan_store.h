@@ -14,6 +14,7 @@
 
 #include <cstddef>
 #include <cstdint>
+#include <functional>
 #include <map>
 #include <optional>
 #include <string>
@@ -61,6 +62,9 @@ class OrphanStore {
   // kOrphans lists as many as fit, after the TTLs that are being merged.
   // A merge or drop lists the first that the next one would take.
   std::vector<Orphan> list(const KeyspaceRule& rule, KeyspaceRequest::Action action) const;
+  // Visits them in order until `visit` returns false. A position has 33 bits.
+  void each_from(const KeyspaceRule& rule, std::uint64_t position,
+                 const std::function<bool(std::uint64_t position, const Orphan&)>& visit) const;
   // Merges or drops one batch.
   std::optional<Refusal> resolve(const KeyspaceRules& rules, const KeyspaceRule& rule, bool merges);
   // Erases the counters if every excluded member has reported and no orphan is left.

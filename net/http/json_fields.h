@@ -573,12 +573,14 @@ void fields(auto& io, Is<BooksResult> auto& r) {
   io.field("merged", r.merged);
 }
 
+inline constexpr std::string_view kConflictArchivePath = "/api/v1/conflicts/archive";
 inline RequestBody conflicts_query(const HttpRequest& http) {
   return ConflictsRequest{.after = http.number("after").value_or(0),
-                          .limit = http.number("limit").value_or(1000)};
+                          .limit = http.number("limit").value_or(1000),
+                          .archive = http.path == kConflictArchivePath};
 }
 inline Get route(Type<ConflictsRequest>) {
-  return {{"/api/v1/conflicts", RouteAccess::kReadAll, conflicts_query}};
+  return {{"/api/v1/conflicts", RouteAccess::kReadAll, conflicts_query}, kConflictArchivePath};
 }
 constexpr std::string_view type_name(Type<ConflictsResult>) { return "conflicts"; }
 void fields(auto& io, Is<ConflictsResult> auto& r) {
@@ -603,6 +605,8 @@ void fields(auto& io, Is<Conflict> auto& c) {
   io.optional("field", c.field, kBytes);
   io.optional("row", c.row, kBytes);
   io.optional("loser_expires_ms", c.loser_expires_ms);
+  io.optional("epoch", c.epoch);
+  io.optional("keyspace", c.keyspace, kBytes);
 }
 
 inline Post route(Type<OutcomeRequest>) { return {"outcome"}; }
@@ -683,11 +687,14 @@ void fields(auto& io, Is<ImportRequest> auto& r) {
   io.optional("bytes", r.bytes, kBytes);
   io.optional("ends_chunk", r.ends_chunk);
   io.optional("omitted", r.omitted, kBytes);
+  io.optional("conflicts", r.conflicts);
+  io.optional("ended_epoch", r.ended_epoch);
 }
 constexpr std::string_view type_name(Type<ImportResult>) { return "import"; }
 void fields(auto& io, Is<ImportResult> auto& r) {
   io.field("held", r.held, kBytes);
   io.field("replicated", r.replicated, kBytes);
+  io.optional("pending", r.pending);
   io.field("conflicts", r.conflicts);
 }
 

@@ -391,6 +391,7 @@ bool Lifecycle::try_founding(const NodeFacts& facts) {
 }
 
 void Lifecycle::set_filled(GroupId store, bool filled) {
+  CAPSTAN_ASSERT(!filled || record_.founding);  // only a cluster has data to be filled with
   Replica& replica = replicas_.at(store);
   if (!filled && !replica.fill) replica.fill.emplace();
   if (filled) {

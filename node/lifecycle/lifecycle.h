@@ -119,6 +119,8 @@ class Lifecycle {
   bool reported_removed() const { return reported_removed_; }
   enum class Gate : std::uint8_t { kOpen, kWait, kClosed };
   Gate gate(GroupId store) const;
+  bool is_filled(GroupId store) const { return !replicas_.at(store).fill; }
+  bool was_ready() const { return was_ready_; }
   // Whether the store may lack writes that this member once had. A Raft log that recovers can be
   // the first sign of an old copy.
   bool may_lack_data(GroupId store) const { return replicas_.at(store).fill || log_recovering_; }

@@ -68,9 +68,10 @@ struct ReplicaFacts {
   const VersionVector* held = nullptr;  // durable
   const VersionVector* stable = nullptr;
   std::uint64_t bytes = 0;
-  bool complete = true;  // false while the engine is joining, repairing, quarantined or removed
+  bool complete = true;  // false while the engine is joining, quarantined or removed
   std::vector<Peer> peers = {};
-  bool retired = false;  // it no longer replicates
+  bool retired = false;    // it no longer replicates
+  bool corrupted = false;  // it replaces a corrupted backend, and has not been filled since
 };
 
 }  // namespace capstan::node

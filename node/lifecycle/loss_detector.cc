@@ -19,7 +19,7 @@ void LossDetector::update(const ReplicaFacts& own, NodeId own_disk, bool all_con
   for (const ReplicaFacts::Peer& peer : own.peers) anywhere.join(*peer.claimed);
   if (own.held->covers(unsalvaged_) || mutants::corruption_loss_unnoticed) unsalvaged_ = {};
   const bool all_heard = std::ranges::count(own.peers, NodeId{}, &ReplicaFacts::Peer::disk) == 0;
-  corrupted_ = own.complete && all_heard ? anywhere.lacks(unsalvaged_) : 0;
+  corrupted_ = own.complete && !own.corrupted && all_heard ? anywhere.lacks(unsalvaged_) : 0;
   std::erase_if(claims_, [&](const Claim& claim) {
     const auto peer = std::ranges::find(own.peers, claim.member, &ReplicaFacts::Peer::member);
     // The removal of a member has reported its unreplicated writes already.

@@ -31,7 +31,7 @@ bool ReplicaFill::is_done(const ReplicaFacts& own, const std::vector<Source>& so
       covers_all = covers_all && covered && synced;
     }
   }
-  return has_filled_source || (covers_all && own.complete);
+  return has_filled_source || (covers_all && own.complete && !(own.corrupted && sources.empty()));
 }
 
 std::uint64_t ReplicaFill::total_bytes() const {

@@ -1,9 +1,13 @@
 // Decides when an AP store that lacks its data has been filled, from the reports of its peers. It
-// does no I/O.
+// does no I/O. This is the only such rule, and LifecycleRecord stores its result:
+//
+//   new disk, corrupted backend ──► unfilled ──► filled     by this rule, or as a founder
+//                                      ▲───────────┘        an old copy, or an earlier cluster
 //
 // A store is filled when it covers the reports of all connected members that are filled, and there
 // is at least one. If no member is filled, it must cover the reports of all members. Two empty
-// stores therefore cannot fill each other while the member with the data is away.
+// stores therefore cannot fill each other while the member with the data is away. A corrupted store
+// without peers stays unfilled.
 //
 // Under load the store always trails a peer's latest report, so the first one suffices too. The
 // latest is needed because the peer can lose writes that it has reported.

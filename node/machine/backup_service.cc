@@ -151,6 +151,22 @@ class BackupService::Stream final : public BackupStream {
     return warnings;
   }
 
+  // Whether the node lacks entries of the conflict log that existed when the backup was requested.
+  bool lacks_conflicts() {
+    bool lacks = service_.owes_conflicts_ && barrier_.succeeded();
+    for (const ReplicationGroup& group : service_.groups_.all()) {
+      if (group.retired || group.mode() != Mode::kAp) continue;
+      group.ap()->hurry_conflicts();
+      for (const ap::Engine::PeerProgress& peer : group.ap()->peer_progress()) {
+        if (!peer.reachable || !peer.synced) continue;
+        const auto first =
+            conflict_targets_.try_emplace({group.id, peer.name}, peer.conflicts).first;
+        lacks = lacks || peer.conflicts_copied < std::min(first->second, peer.conflicts);
+      }
+    }
+    return lacks && !mutants::backup_omits_conflicts;
+  }
+
   // A backup needs all rows of a sync (ap/replica/sync_stage.h), however long their merge takes.
   bool merge_has_advanced() {
     std::uint64_t state = 0;
@@ -163,8 +179,12 @@ class BackupService::Stream final : public BackupStream {
   }
 
   void try_to_begin(bool knows_keyspaces, Micros waited) {
-    const std::set<std::string> warnings = catch_up();
+    std::set<std::string> warnings = catch_up();
     if (!warnings.empty() && waited < kBackupPeerWait) return;
+    if (lacks_conflicts()) {
+      if (waited < kBackupStoreWait / 2) return;
+      warnings.insert("The conflict log was still being copied and may be incomplete.");
+    }
     const EngineConfig& config = service_.config_;
     NodeSnapshot snapshot{{.cluster = config.cluster,
                            .mode = service_.groups_.default_group().mode(),
@@ -270,6 +290,7 @@ class BackupService::Stream final : public BackupStream {
   std::uint64_t merge_state_ = 0;
   InternalRequests barrier_;
   std::map<std::pair<GroupId, std::string>, VersionVector> targets_;  // by group and peer
+  std::map<std::pair<GroupId, std::string>, std::uint64_t> conflict_targets_;
   std::unique_ptr<BackupWriter> encoder_;
   std::optional<Refusal> refusal_;
 };
@@ -296,7 +317,8 @@ void BackupService::begin_turn() {
   if (const cp::Engine* log = groups_.log()) recovered_index_ = log->raft().log().last_index();
 }
 
-void BackupService::tick(bool knows_keyspaces) {
+void BackupService::tick(bool knows_keyspaces, bool owes_conflicts) {
+  owes_conflicts_ = owes_conflicts;
   if (!queue_.empty()) queue_.front()->tick(knows_keyspaces);
 }
 

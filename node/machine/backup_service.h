@@ -32,7 +32,7 @@ class BackupService {
   std::unique_ptr<BackupStream> open(const Caller& caller, std::function<void()> ready,
                                      BackupFormat format);
   void begin_turn();
-  void tick(bool knows_keyspaces);
+  void tick(bool knows_keyspaces, bool owes_conflicts);
   // Cancels all backups and refuses later ones.
   void stop();
   // For the status: why the latest backup may lack writes. etcd clients cannot show a warning.
@@ -47,7 +47,7 @@ class BackupService {
   std::optional<Index> recovered_index_;
   std::vector<Stream*> queue_;  // only the first one runs
   std::vector<std::string> warnings_;
-  bool stopping_ = false;
+  bool stopping_ = false, owes_conflicts_ = false;
 };
 
 }  // namespace capstan::node

@@ -45,7 +45,7 @@ void Handover::tick(const KeyspaceGroups& keyspaces) {
 }
 
 bool Handover::leave_groups(const KeyspaceGroups& keyspaces) {
-  bool done = true;
+  bool done = !keyspaces.owes_conflicts();
   for (const KeyspaceRule& rule : groups_.rules().all()) {
     const bool owes_orphans = std::ranges::find(rule.without, config_.self) != rule.without.end();
     if (rule.fenced || rule.leaving || owes_orphans) {

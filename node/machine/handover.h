@@ -5,8 +5,8 @@
 // 2. The node refuses keyspace writes and leaves each group. A staying member removes it from a
 //    group after storing the whole replica (ap/gossip/members.h). The node gives up the Raft
 //    leadership, because the leader must write in a group to finish a mode switch.
-// 3. The node reports its orphans, waits for fenced mode switches and confirms its removal to the
-//    Raft leader. The leader refuses if the node has missed a keyspace change.
+// 3. The node reports its orphans and conflicts, waits for fenced mode switches and confirms its
+//    removal to the Raft leader. The leader refuses if the node has missed a keyspace change.
 // 4. In an AP cluster, the default group then releases the node in the same way as in step 2.
 #pragma once
 

@@ -241,12 +241,13 @@ void KeyspaceGroups::tell_rules() {
 
 // Of what is over, once nobody waits for an answer of it any more.
 void KeyspaceGroups::let_go() {
-  std::erase_if(over_, [this](const Over& over) {
+  over_.remove_if([this](Over& over) {
     if (over.owes_log || over.opens || !has_answered(over) ||
         *over.report == Orphans::Completion::kPending) {
       return false;
     }
     if (is_founding_group(over.epoch)) return true;  // see node/machine/misrouted_writes.h
+    if (!archive_conflicts(over)) return false;
     const bool keeps = has_late_writes(over);
     table_.erase(ap_group(over.epoch));
     closed_.insert(ap_group(over.epoch));
@@ -257,7 +258,7 @@ void KeyspaceGroups::let_go() {
             std::to_string(over.epoch.value) +
             " before it learned of its switch to CP mode. It keeps the store; see capstan status");
     set_aside_.insert(ap_group(over.epoch));
-    stores_.set_aside(ap_group(over.epoch));
+    stores_.set_aside(ap_group(over.epoch), over.archiver.has_value());
     return true;
   });
   std::vector<GroupId> present(set_aside_.begin(), set_aside_.end());
@@ -265,6 +266,38 @@ void KeyspaceGroups::let_go() {
   for (const auto& [epoch, group] : groups_) present.push_back(ap_group(epoch));
   for (const Over& over : over_) present.push_back(ap_group(over.epoch));
   stores_.keep_only(present, ap_group(log_.keyspaces().last_epoch()));
+}
+
+// Returns true when the store may be closed. A dropped keyspace takes its conflicts along.
+bool KeyspaceGroups::archive_conflicts(Over& over) {
+  const ap::Engine* engine = over.group.engine;
+  if (engine == nullptr || config_.cluster_version() < ClusterVersion::k4 ||
+      mutants::conflicts_not_archived) {
+    return true;
+  }
+  if (stopping_ || log_.is_applying() || engine->busy()) return false;
+  if (!over.reader || !over.archiver) {
+    if (!cutover_vector(log_.keyspaces(), over.epoch)) return true;
+    over.reader.emplace(ap::EndedStoreReader::Options{
+        .known = writes_known_to_log(log_.keyspaces(), over.epoch),
+        .has_late_writes = has_late_writes(over) && !mutants::late_writes_unlisted,
+        .has_markers = engine->expires(),
+        .now = Hlc::at(table_.now().wall)});
+    over.archiver.emplace(log_, over.epoch);
+  }
+  if (over.archiver->is_done() && !over.reader->is_done()) {
+    std::vector<ap::Loss> losses = over.reader->next(engine->rows());
+    for (ap::Loss& loss : losses) engine->annotate(loss);
+    over.archiver->add(std::move(losses));
+    ++orphan_slices_;
+    if (config_.wants_turn) config_.wants_turn(kRests);
+  }
+  over.archiver->advance(now());
+  return over.archiver->is_done() && over.reader->is_done();
+}
+
+bool KeyspaceGroups::owes_conflicts() const {
+  return config_.cluster_version() >= ClusterVersion::k4 && (archive_.is_busy() || !over_.empty());
 }
 
 // A replica that has confirmed the fence can still grow, but not by the writes of its clients.
@@ -454,7 +487,7 @@ bool KeyspaceGroups::may_stop() {
   }
   // The entries that are still missing may end one of the groups.
   const bool is_behind = !groups_.empty() && log_.ready() && !log_.caught_up();
-  if (!owes && !is_behind) return true;
+  if (!owes && !is_behind && !owes_conflicts()) return true;
   if (!stop_progress_ || stop_progress_->mark != mark) stop_progress_ = {mark, now()};
   if (now() - stop_progress_->at < (log_.ready() ? kNoProgress : kNoLeader)) return false;
   if (owes) {

@@ -10,7 +10,8 @@
 //
 // Invariant: a store that a switch has ended is deleted only if the log has all its writes, as rows
 // or as orphans. Otherwise it is set aside. That happens on an old copy of a data directory, which
-// accepts writes until it learns of the switch.
+// accepts writes until it learns of the switch. From cluster version 4, the log first archives
+// those writes and the conflict log (node/machine/conflict_archiver.h).
 #pragma once
 
 #include <cstdint>
@@ -25,9 +26,11 @@
 #include <vector>
 
 #include "ap/engine/engine.h"
+#include "ap/engine/stranded_writes.h"
 #include "core/api/keyspace.h"
 #include "cp/engine/engine.h"
 #include "engine/engine.h"
+#include "node/machine/archive_service.h"
 #include "node/machine/group_table.h"
 #include "node/machine/misrouted_writes.h"
 #include "node/machine/mode_switch.h"
@@ -60,6 +63,10 @@ class KeyspaceGroups {
   ap::Engine* find(Epoch epoch) const;
   // Includes the groups that have ended and are still open.
   const ap::Engine* find_any(Epoch epoch) const;
+
+  ArchiveService& archive() { return archive_; }
+  // Whether this node has conflicts or orphans that the log does not list yet.
+  bool owes_conflicts() const;
 
   // Call this in each tick of a graceful stop, until it returns true. The disk may be destroyed
   // afterwards, so the node first hands over its AP writes and reports its orphans, for as long as
@@ -107,6 +114,7 @@ class KeyspaceGroups {
   const Auth& users_;
   Stores& stores_;
   GroupTable& table_;
+  ArchiveService archive_{config_, log_, stores_};
   ap::RequestIds past_ids_;  // of the groups that have ended
   // Groups that are over and still owe answers, or their log what this node alone has there.
   struct Over {
@@ -116,12 +124,15 @@ class KeyspaceGroups {
     bool opens = false;  // its store
     bool owes_log = false;
     std::shared_ptr<Orphans::Completion> report = std::make_shared<Orphans::Completion>();
+    std::optional<ap::EndedStoreReader> reader = {};
+    std::optional<ConflictArchiver> archiver = {};
   };
   bool has_answered(const Over& over) const;
   void look_who_owes();
   Over& open_again(Epoch epoch);
   void open_leftovers();
   bool has_late_writes(const Over& over) const;
+  bool archive_conflicts(Over& over);
   void move_misrouted();
   void opened_over(KeyspaceRule rule, std::unique_ptr<Store> store);
   void settle_orphans();

@@ -236,8 +236,9 @@ std::vector<ReplicaFacts> LifecycleDriver::replica_facts() const {
     facts.retired = groups_.find(store)->retired;
     // A removed replica has no peers, so all its writes look stable.
     const ap::Standing standing = engine.members().standing();
-    facts.complete = !engine.filling() && engine.admission().serves() &&
-                     standing != ap::Standing::kJoining && standing != ap::Standing::kRemoved;
+    facts.complete = engine.admission().serves() && standing != ap::Standing::kJoining &&
+                     standing != ap::Standing::kRemoved;
+    facts.corrupted = engine.filling();
     for (const ap::Engine::PeerClaim& peer : engine.peer_claims()) {
       facts.peers.push_back({peer.member, peer.synced, peer.disk, peer.vector});
     }
@@ -250,9 +251,12 @@ void LifecycleDriver::set_gates() {
     const ReplicationGroup* group = groups_.find(store);
     if (group == nullptr) continue;
     const Lifecycle::Gate gate = lifecycle_.gate(store);
-    group->ap()->set_unfilled(gate != Lifecycle::Gate::kOpen, gate == Lifecycle::Gate::kWait);
-    group->ap()->set_contents(lifecycle_.may_lack_data(store),
-                              group == &groups_.default_group() && lifecycle_.is_founder());
+    group->ap()->set_fill(
+        {.filled = lifecycle_.is_filled(store),
+         .serves = gate == Lifecycle::Gate::kOpen,
+         .holds = gate == Lifecycle::Gate::kWait,
+         .is_verified = !lifecycle_.may_lack_data(store),
+         .has_founded = group == &groups_.default_group() && lifecycle_.is_founder()});
   }
 }
 

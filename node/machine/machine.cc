@@ -120,9 +120,13 @@ void Machine::tick() {
   negotiate_version();
   access_->tick();
   warn_of_open_peer_port();
-  backups_.tick(knows_keyspaces() && access_->store_is_current());
+  backups_.tick(knows_keyspaces() && access_->store_is_current(),
+                keyspaces_ && keyspaces_->owes_conflicts());
   if (keyspace_log_) keyspace_log_->tick();
   if (keyspaces_) keyspaces_->tick();
+  if (keyspaces_ && lifecycle().was_ready() && !stopping_ && !log()->is_applying()) {
+    keyspaces_->archive().advance(now().monotonic);
+  }
   stop_groups();
 }
 void Machine::end_turn() {
@@ -339,7 +343,8 @@ StatusResult Machine::describe(const KeyspaceRule& rule) const {
     status.warnings.push_back(
         path +
         " may hold AP writes that the cluster lacks. If it remains once this node is ready, "
-        "recover them with capstan restore-backup --mode=ap --from-data-dir, and then delete it");
+        "recover them with capstan restore-backup --mode=ap --from-data-dir, and then delete it. "
+        "From cluster version 4, capstan conflicts also lists them");
   }
   for (const ReplicationGroup& group : groups_.all()) {
     if (group.retired || group.engine.get() == engine) continue;

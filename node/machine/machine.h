@@ -211,6 +211,7 @@ class Machine {
   Sequencing admit(Call& call, const KeyspaceRule& rule, Request&& request, Answer answer,
                    bool waited);
   Sequencing dispatch(Call& call, const KeyspaceRule& rule, Request&& request, Answer answer);
+  Sequencing ask_archive(Request&& request, Answer answer);
   void complete(std::unique_ptr<Call> call, Reply&& reply);
   Reply node_reply(const KeyspaceRule& rule, const RequestBody& body) const;
   Answer with_keyspace_details(const KeyspaceRequest& asked, Answer answer);

@@ -45,6 +45,12 @@ bool is_for_founding_group(const Request& request, const KeyspaceRule& rule, Mod
          std::holds_alternative<MemberChangeRequest>(body);
 }
 
+bool is_about_archive(const RequestBody& body) {
+  const auto* list = std::get_if<ConflictsRequest>(&body);
+  const auto* piece = std::get_if<ImportRequest>(&body);
+  return (list != nullptr && list->archive) || (piece != nullptr && piece->ended_epoch != 0);
+}
+
 Reply switched_meanwhile() {
   return refused(Reason::kRecovering,
                  "refused: the keyspace changed while the request was in progress. Not applied; "
@@ -268,6 +274,7 @@ Sequencing Machine::dispatch(Call& call, const KeyspaceRule& rule, Request&& req
       return Sequencing::kNone;
     }
   }
+  if (is_about_archive(request.body)) return ask_archive(std::move(request), std::move(answer));
   if (call.to_founding_group) {
     default_engine().submit(std::move(request), std::move(answer));
     return config_.mode == Mode::kCp ? Sequencing::kWithinKind : Sequencing::kTotal;
@@ -295,6 +302,33 @@ Sequencing Machine::dispatch(Call& call, const KeyspaceRule& rule, Request&& req
     keyspaces_->submit(rule, std::move(request), std::move(answer));
   }
   return Sequencing::kTotal;
+}
+
+// A list waits for the node's own entries, so it is complete directly after a switch.
+Sequencing Machine::ask_archive(Request&& request, Answer answer) {
+  const auto* list = std::get_if<ConflictsRequest>(&request.body);
+  std::optional<Refusal> why = denied(request.caller, request.body);
+  if (!why && ap_engine() != nullptr) why = ap_engine()->users_unknown();
+  if (!why && !keyspaces_ && list == nullptr) {
+    why = ap::import_refusal(Reason::kInvalid, "this node knows no keyspaces.");
+  }
+  if (why) return answer_with(answer, refused(*std::move(why)));
+  const auto is_current = [this](const Request&) {
+    return keyspaces_ ? !log()->is_applying() && !keyspaces_->owes_conflicts() : !lacks_keyspaces();
+  };
+  if (!is_current(request)) {
+    const Refusal late{Reason::kTimeout,
+                       "refused: " + config_.engine.name +
+                           " is still moving conflicts to the Raft log, which needs a quorum. Not "
+                           "applied; try again shortly."};
+    return wait(std::move(request), std::move(answer), {is_current, kSecond, late}, {});
+  }
+  if (list != nullptr) {
+    return answer_with(
+        answer, keyspaces_ ? keyspaces_->archive().list(*list) : succeeded(ConflictsResult{}));
+  }
+  keyspaces_->archive().import(std::get<ImportRequest>(request.body), std::move(answer));
+  return Sequencing::kNone;
 }
 
 void Machine::complete(std::unique_ptr<Call> call, Reply&& reply) {

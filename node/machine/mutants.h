@@ -73,6 +73,11 @@ CAPSTAN_NODE_MUTANT(default_level_ignored);    // a node that refuses the defaul
 CAPSTAN_NODE_MUTANT(uncounted_replica_ready);  // so is a replica that counts in no quorum yet
 CAPSTAN_NODE_MUTANT(upgrade_awaits_level);  // a level of a later cluster version keeps it unready
 
+// The conflict log
+CAPSTAN_NODE_MUTANT(conflicts_not_archived);  // a switch to CP mode discards it
+CAPSTAN_NODE_MUTANT(late_writes_unlisted);    // it omits the writes of a store that is set aside
+CAPSTAN_NODE_MUTANT(backup_omits_conflicts);  // a backup does not wait for the peers' entries
+
 #undef CAPSTAN_NODE_MUTANT
 
 }  // namespace capstan::node::mutants

@@ -212,10 +212,11 @@ KeyspaceStep OrphanReport::next(const cp::Keyspaces& log, const KeyspaceRule& ru
                                 const Table& rows, const VersionVector& seen, NodeId disk) {
   KeyspaceStep step = empty(log, rule);
   // Only the founding store outlives its switch (node/machine/misrouted_writes.h).
-  if (vector_.empty() && rule.prefix.empty() && rule.proof.from == Epoch{1}) {
+  const bool outlives = rule.prefix.empty() && rule.proof.from == Epoch{1};
+  if (vector_.empty() && (outlives || version_ >= ClusterVersion::k4)) {
     VersionVector reported = seen;
     for (const auto& [actor, sequence] : seen.entries()) {
-      if (actor.node == disk) reported.raise(actor, ap::kAllReported);
+      if (actor.node == disk && outlives) reported.raise(actor, ap::kAllReported);
     }
     ap::put_vector(vector_, reported);
   }
@@ -224,8 +225,8 @@ KeyspaceStep OrphanReport::next(const cp::Keyspaces& log, const KeyspaceRule& ru
   Batch batch(log, rule, {rows, seen, cut, now_ms_}, step, version_);
   // Such a slot can still grow, and is listed as a misrouted write with its whole sum.
   const auto is_misrouted = [&](const CounterSlot& slot) {
-    return !vector_.empty() && slot.actor.node != disk && !cut.of(slot.actor) &&
-           slot.value() != 0 && !mutants::foreign_increment_reported;
+    return outlives && slot.actor.node != disk && !cut.of(slot.actor) && slot.value() != 0 &&
+           !mutants::foreign_increment_reported;
   };
   const auto visit = [&](ByteView name, ByteView bytes) {
     if (!batch.has_room(2 * name.size() + bytes.size())) {

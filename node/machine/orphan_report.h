@@ -26,7 +26,8 @@ namespace capstan::node {
 VersionVector cutover_vector(const KeyspaceRule& rule);
 // The same for the switch that ended an AP store. Nullopt if its keyspace was dropped.
 std::optional<VersionVector> cutover_vector(const cp::Keyspaces& log, Epoch store);
-// The writes in the founding AP store that excluded members have reported.
+// The writes that excluded members have reported. Before cluster version 4, it covers only the
+// founding AP store.
 VersionVector reported_vector(const cp::Keyspaces& log);
 
 class OrphanReport {

@@ -9,10 +9,12 @@
 #include <utility>
 #include <vector>
 
+#include "ap/wire/loss.h"
 #include "core/api/group_id.h"
 #include "core/storage/base.h"
 #include "core/storage/disk.h"
 #include "core/util/types.h"
+#include "crdt/version_vector.h"
 #include "engine/engine.h"
 
 namespace capstan::node {
@@ -63,8 +65,21 @@ class Stores {
   // The stores on the disk.
   virtual std::vector<GroupId> existing() const = 0;
   // Moves a store that is not open to where only the operator deletes it.
-  virtual void set_aside(GroupId id) = 0;
+  // `is_listed`: the conflict log has its writes.
+  virtual void set_aside(GroupId id, bool is_listed) = 0;
   virtual std::vector<std::string> set_aside_paths() const = 0;
+
+  // The stores that are set aside and not listed. Only they are passed to the next two functions.
+  struct Unlisted {
+    std::string path;
+    Epoch epoch;
+  };
+  virtual std::vector<Unlisted> unlisted() const { return {}; }
+  // Reads the store as ap::EndedStoreReader does. It calls `done` as open() calls `opened`.
+  using Read = std::function<void(Result<std::vector<ap::Loss>>)>;
+  virtual void read_set_aside(const std::string& /*path*/, const VersionVector& /*known*/,
+                              const Read& /*done*/) {}
+  virtual void mark_listed(const std::string& /*path*/) {}
 };
 
 }  // namespace capstan::node

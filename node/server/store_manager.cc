@@ -18,6 +18,7 @@
 #include "node/config/exit_codes.h"
 #include "node/server/entropy.h"
 #include "node/server/loop_disk.h"
+#include "node/server/orphaned_stores.h"
 #include "node/server/recovered.h"
 #include "node/server/store_repair.h"
 #include "node/server/store_scrub.h"
@@ -291,9 +292,25 @@ void StoreManager::keep_only(const std::vector<GroupId>& ids, GroupId last) {
   }
 }
 
-void StoreManager::set_aside(GroupId id) {
+void StoreManager::set_aside(GroupId id, bool is_listed) {
+  if (is_listed) mark_listed(path_of(id));
   when_closed(id, [this, id] { move_directory(id); });
 }
+
+std::vector<Stores::Unlisted> StoreManager::unlisted() const {
+  return unlisted_stores(set_aside_paths());
+}
+
+void StoreManager::read_set_aside(const std::string& path, const VersionVector& known,
+                                  const Read& done) {
+  run_job([this, path, known, done](const std::stop_token& stop) {
+    post([done, losses = read_orphaned_store(path, known, stop)]() mutable {
+      done(std::move(losses));
+    });
+  });
+}
+
+void StoreManager::mark_listed(const std::string& path) { mark_store_listed(path); }
 
 std::vector<std::string> StoreManager::set_aside_paths() const {
   const std::vector<std::filesystem::path> paths = entries_of(config_.data_dir + kOrphanedStores);

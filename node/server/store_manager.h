@@ -58,8 +58,12 @@ class StoreManager final : public Stores {
   void keep_only(const std::vector<GroupId>& ids, GroupId last) override;
   std::vector<GroupId> existing() const override;
   // Moves the store to orphaned/, where it is the data directory of a single AP node.
-  void set_aside(GroupId id) override;
+  void set_aside(GroupId id, bool is_listed) override;
   std::vector<std::string> set_aside_paths() const override;
+  std::vector<Unlisted> unlisted() const override;
+  void read_set_aside(const std::string& path, const VersionVector& known,
+                      const Read& done) override;
+  void mark_listed(const std::string& path) override;
 
   // Runs the disk completions that are ready.
   void deliver();

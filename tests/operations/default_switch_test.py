@@ -248,7 +248,9 @@ def isolated_writes_for_a_cp_default_keyspace_are_reported(cluster):
     cluster.start()
     store, = (empty.data / "orphaned").iterdir()
     assert f"{store} may hold AP writes" in json.dumps(empty.status())
+    wait_until((store / "listed").exists, "the entries in the conflict log")
     empty.stop()
+    assert "late\t" in cluster.nodes[0].cli("conflicts", "--plain").stdout
     with Cluster("cp", size=1, start=False) as rest:
         flags = rest.nodes[0].serve_flags()
         done = rest.run("restore-backup", f"--from-data-dir={empty.data}", *flags)

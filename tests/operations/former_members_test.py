@@ -89,9 +89,34 @@ def import_names_what_it_cannot_merge(cluster):
         fails(other.nodes[0], directory, 2, "belongs to the cluster")
     assert_equal(run(n1, "", "GET a/k; GET plain"), [None, None])
     wait_until(lambda: cluster.remove(n3) or True, "the removal")
-    wait_until(lambda: n1.cli("switch-mode", "a/", "--mode=cp"))
-    fails(n1, directory, 1, "the keyspace of a/k")
+    wait_until(lambda: n1.cli("keyspace", "drop", "a/", "--confirm=a/"))
+    fails(n1, directory, 1, "the keyspace was dropped")
     assert_equal(run(n1, "", "GET a/k; GET plain"), [None, "v"])
+
+
+@cluster_case(AP_PLACEMENTS, ["switched", "nested"], auth=True,
+              sample=lambda *case: case in [(AP_IN_CP, "switched"), (DEFAULT_AP, "nested")])
+def import_lists_the_writes_to_keys_that_have_moved(cluster, placement, how):
+    n1, n2, n3 = cluster.nodes
+    prefix = placement.prefix + "in/"
+    run(n3, prefix, "SET @gone v; HSET @h old v; SADD @s old")
+    isolate(cluster, n3)
+    run(n3, prefix, "DEL @gone; SET @k v EX 9000; INCRBY @n 5; HSET @h f v; HDEL @h old;"
+                    "SADD @s m; SREM @s old")
+    directory = give_up(cluster, n3, "removed")
+    name = placement.prefix if placement.is_keyspace else "--default"
+    change = ["switch-mode", name] if how == "switched" else ["keyspace", "create", prefix]
+    wait_until(lambda: n1.cli(*change, "--mode=cp"))
+    assert "conflict log: 5" in n1.cli("import-writes", directory).stdout
+    n2.cli("import-writes", directory)
+    cluster.crash_and_restart()
+    lost = json.loads(n2.cli("conflicts", "--json").stdout)["conflicts"]
+    assert_equal(len(lost), 8)
+    for write in {one["key"]: one["loser_id"] for one in lost}.values():
+        n1.cli("restore", write)
+    assert_equal(run(n1, prefix, "MGET @gone @k @n; HGETALL @h; SMEMBERS @s"),
+                 [[None, "v", "5"], ["f", "v"], ["m"]])
+    assert 8000 < n1.redis("TTL", prefix + "k") <= 9000
 
 
 @cluster_case(on=DEFAULT_AP)

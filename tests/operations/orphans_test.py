@@ -207,6 +207,8 @@ def an_old_copy_keeps_what_it_accepts_after_a_switch(cluster, _placement):
     wait_until(lambda: f"{kept} may hold AP writes" in str(n3.status()["warnings"]), "the warning")
     assert_equal(run(n3, "GET a/early; GET a/late"), ["v", None])
     assert not any((node.data / "orphaned").exists() for node in (n1, n2))
+    n1.cli("restore", n1.cli("conflicts", "a/late", "--plain").stdout.split("\t")[1])
+    assert_equal([n1.redis("GET", "a/late"), ttl_of(n1, "a/late")], ["v", LONG])
 
     with Cluster("ap", size=1, start=False) as restored:
         node, = restored.nodes

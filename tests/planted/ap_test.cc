@@ -37,6 +37,11 @@ std::uint64_t first_broken(ScheduleOptions options, std::uint64_t count) {
 
 }  // namespace
 
+TEST_CASE("mutants: a hidden increment is in the conflict log") {
+  const Planted bug(mutants::hidden_increment_unlisted);
+  CHECK(text_hides_increments() != "");
+}
+
 // The servers of release 0.2.0 behave like this mutant.
 TEST_CASE("mutants: the holder discards a stale write if the server does not pull first") {
   mutants::horizon_sent_first = true;

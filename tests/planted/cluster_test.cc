@@ -13,6 +13,7 @@
 #include "node/machine/mutants.h"
 #include "tests/sim/ap_scenarios.h"
 #include "tests/sim/cold_row_scenarios.h"
+#include "tests/sim/conflict_scenarios.h"
 #include "tests/sim/empty_node_scenarios.h"
 #include "tests/sim/keyspace_scenarios.h"
 #include "tests/sim/level_scenarios.h"
@@ -36,6 +37,21 @@ TEST_CASE("cluster mutants: a leaving leader gives up its office") {
   check_scenario_catches(node::mutants::leaving_leader_stays, [] {
     return leader_leaves_during_switch(Mode::kCp, Mode::kAp, 10 * kMillisecond);
   });
+}
+
+TEST_CASE("cluster mutants: the conflict log outlives its store") {
+  for (bool* mutant :
+       {&ap::mutants::conflicts_not_copied, &ap::mutants::copied_conflicts_unlogged}) {
+    check_scenario_catches(*mutant, [] { return conflicts_outlive_disks(Mode::kCp); });
+  }
+  check_scenario_catches(ap::mutants::conflicts_left_behind,
+                         [] { return conflicts_outlive_removal(Mode::kCp); });
+  check_scenario_catches(node::mutants::conflicts_not_archived,
+                         [] { return conflicts_outlive_switch(Mode::kCp, kSecond); });
+  check_scenario_catches(node::mutants::late_writes_unlisted,
+                         [] { return old_copy_lists_late_writes(Mode::kCp); });
+  check_scenario_catches(node::mutants::backup_omits_conflicts,
+                         [] { return backup_has_conflicts(Mode::kCp); });
 }
 
 TEST_CASE("cluster mutants: a recovery keeps its writes, or reports their loss") {

@@ -606,7 +606,15 @@ std::string KeyspaceUsers::check(const std::vector<int>& members) {
   if (leaves_out_) merge_orphans(members[0]);
   const auto any = [&] { return members[rng_.below(members.size())]; };
   for (const auto& [key, epoch] : acknowledged_) {
-    if (may_be_lost(origins_.at(key))) continue;
+    Origin origin = origins_.at(key);
+    // A store that is set aside excuses only the writes that the conflict log lists.
+    if (!origin.nested && cluster_.node(origin.node).stores().was_listed(ap_group(origin.store))) {
+      origin.outdated = false;
+      const Reply reply = ask(members[0], ConflictsRequest{.limit = 1'000'000, .archive = true});
+      const auto* log = std::get_if<ConflictsResult>(&reply.body);
+      if (log == nullptr || std::ranges::count(log->conflicts, key, &Conflict::key) > 0) continue;
+    }
+    if (may_be_lost(origin)) continue;
     const int at = any();
     const std::string value = read(at, key);
     // Its keyspace may be gone, and its keys with it; also since a moment ago. They may have come

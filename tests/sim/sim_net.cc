@@ -22,7 +22,8 @@ const char* describe_message(const node::PeerMessage& message) {
   static constexpr const char* kNames[] = {
       "delta",     "beat",       "ping",          "pong",   "ping for",     "sync request",
       "sync more", "sync slice", "sync refused",  "group",  "want",         "still",
-      "ask",       "relayed",    "sketch wanted", "sketch", "quorum probe", "quorum vote"};
+      "ask",       "relayed",    "sketch wanted", "sketch", "quorum probe", "quorum vote",
+      "conflict pull", "conflict page"};
   static_assert(std::size(kNames) == std::variant_size_v<ap::Body>);
   return kNames[std::get<ap::Message>(message).body.index()];
 }

@@ -110,9 +110,10 @@ std::vector<GroupId> SimStores::existing() const {
   return ids;
 }
 
-void SimStores::set_aside(GroupId id) {
+void SimStores::set_aside(GroupId id, bool is_listed) {
   counters_.add("stores set aside");
   set_aside_.insert(id);
+  if (!is_listed) unlisted_.insert(id);
   grounds_.erase(id);
 }
 

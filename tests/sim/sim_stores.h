@@ -40,8 +40,9 @@ class SimStores final : public node::Stores {
   void open(GroupId id, std::optional<Durability> durability, Opened opened) override;
   void keep_only(const std::vector<GroupId>& ids, GroupId last) override;
   std::vector<GroupId> existing() const override;
-  void set_aside(GroupId id) override;
+  void set_aside(GroupId id, bool is_listed) override;
   std::vector<std::string> set_aside_paths() const override { return {}; }
+  bool was_listed(GroupId id) const { return was_set_aside(id) && !unlisted_.contains(id); }
   bool was_set_aside(GroupId id) const { return set_aside_.contains(id); }
 
   // The node is down, and nothing of it is open. `abruptly`: as SimNode::crash().
@@ -80,7 +81,7 @@ class SimStores final : public node::Stores {
   const node::ServeConfig* config_ = nullptr;
   const Identity* identity_ = nullptr;
   std::map<GroupId, Ground> grounds_;
-  std::set<GroupId> set_aside_;  // on any disk of this node
+  std::set<GroupId> set_aside_, unlisted_;  // on any disk of this node
   std::set<GroupId> deleted_;    // only their receipts remain
   std::map<GroupId, Micros> rolled_back_;
 };

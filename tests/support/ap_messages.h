@@ -119,6 +119,13 @@ inline std::vector<Message> all_kinds() {
       {{6}, Sketch{19, 256, {{~0ull, 2, 3, 4}, {5, 6, 7, 1ll << 40}}}},
       {{6}, QuorumProbe{some_delta().origin, 20, some_delta().deps}},
       {{6}, QuorumVote{some_delta().origin, 21, 22, true, some_delta().deps}},
+      {{6}, ConflictPull{23, 300, {24, 299}}},
+      {{6},
+       ConflictPage{some_delta().origin,
+                    23,
+                    25,
+                    {{{some_delta().origin, {26}}, true}},
+                    {{"key", {{{2}, {some_delta().origin, {26}}}, false, "lost", "n1"}, {}, 27}}}},
   };
 }
 

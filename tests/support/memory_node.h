@@ -135,7 +135,7 @@ class MemoryNode final : private node::Stores, private node::PeerSender {
   }
   void keep_only(const std::vector<GroupId>&, GroupId) override {}
   std::vector<GroupId> existing() const override { return {}; }
-  void set_aside(GroupId) override {}
+  void set_aside(GroupId, bool) override {}
   std::vector<std::string> set_aside_paths() const override { return {}; }
   void send(MemberId, node::PeerMessage) override {}
 

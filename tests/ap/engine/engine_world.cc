@@ -185,6 +185,17 @@ void EngineWorld::turn(std::size_t i, bool tick) {
     node.engine->receive(id(frame.from), Message{frame.epoch, std::move(*body)});
   }
   while (!disk(i).held && disk(i).work()) continue;
+  // This stands in for the node's lifecycle (node/lifecycle/replica_fill.h).
+  if (node.engine->filling()) {
+    const std::vector<Engine::PeerClaim> peers = node.engine->peer_claims();
+    const auto has_filled_it = [](const auto& peer) {
+      return peer.synced && !peer.vector->empty();
+    };
+    if (std::ranges::any_of(peers, has_filled_it) ||
+        (!peers.empty() && std::ranges::all_of(peers, &Engine::PeerClaim::synced))) {
+      node.engine->set_fill({});
+    }
+  }
   if (tick) node.engine->tick();
   end_turn(node);
 }

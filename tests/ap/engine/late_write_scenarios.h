@@ -74,6 +74,34 @@ inline void isolate_first(EngineWorld& world) {
 
 enum class WayBack : std::uint8_t { kOldCopy, kSalvage, kImport };
 
+inline void bring_back(EngineWorld& world, WayBack way, const FormerStore& store,
+                       const EngineWorld::Backup& copy) {
+  if (way == WayBack::kImport) {
+    REQUIRE(store.import(world, 1) == Reason::kNone);
+  } else {
+    world.crash(0);
+    world.restore(0, copy);
+    if (way == WayBack::kSalvage) world.damage(0);
+    world.start(0);
+  }
+  world.run(5 * kSecondTicks);
+}
+
+inline std::string text_hides_increments() {
+  EngineWorld world(3);
+  isolate_first(world);
+  redis(world, 0, "incrby text 2; incrby text 3; incr number");
+  redis(world, 1, "set text abc; set number 1.5");
+  world.heal();
+  world.run(3 * kSecondTicks);
+  const Reply log = world.get(2, ConflictsRequest{});
+  std::string all;
+  for (const Conflict& one : std::get<ConflictsResult>(log.body).conflicts) {
+    all += one.key + " " + one.loser_value + " " + one.winner_value;
+  }
+  return all == "text 5 abc" ? "" : "the log has: " + all;
+}
+
 // Node 0 alone holds two writes. The cluster deletes one of the keys and collects the tombstone.
 // Each node in `rebuilt`, which is a bit mask, then gets a new disk. Finally the writes return.
 inline std::string late_writes_return(WayBack way, unsigned rebuilt) {
@@ -92,15 +120,7 @@ inline std::string late_writes_return(WayBack way, unsigned rebuilt) {
     world.start(node);
     world.run(kSecondTicks);
   }
-  if (way == WayBack::kImport) {
-    REQUIRE(store.import(world, 1) == Reason::kNone);
-  } else {
-    world.crash(0);
-    world.restore(0, copy);
-    if (way == WayBack::kSalvage) world.damage(0);
-    world.start(0);
-  }
-  world.run(5 * kSecondTicks);
+  bring_back(world, way, store, copy);
   bool is_listed = false;
   for (std::size_t node = 0; node < 3; ++node) {
     const std::string state = redis(world, node, "get deleted; get kept; hget h f");

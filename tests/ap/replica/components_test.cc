@@ -158,7 +158,7 @@ TEST_CASE_FIXTURE(Parts, "ap StaleWrites: a retired actor's write below the hori
   CHECK(stale.is_stale("a", *cells.load("a"), DeletedKeys(Stamp{4})));
   stale.discard_register("b", {{4}, {kRemote, {2}}}, "v");
   stale.write_deletes();
-  CHECK(cells.books().total() == 1);
+  CHECK(cells.books().log().total() == 1);
   CHECK(cells.tombstones() == 1);
 }
 
@@ -196,7 +196,8 @@ TEST_CASE_FIXTURE(Parts, "ap LocalWriter, Rebuild, WalReplay: a salvaged write r
     Rebuild rebuild(p.table, p.journal, p.peers, p.causal, p.cells, p.stability, p.writer,
                     p.sealer);
     rebuild.load();
-    WalReplay(p.table, p.peers, p.causal, p.provisional, p.exposed, rebuild, p.applier)
+    WalReplay(p.table, p.peers, p.causal, p.provisional, p.exposed, rebuild, p.applier,
+              p.cells.books().log())
         .run(recovered);
     rebuild.tick();
     CHECK(rebuild.has_salvage());  // the peer has not been heard yet

@@ -37,7 +37,7 @@ TEST_CASE("replica: a delta waits for what its writer had seen") {
   CHECK(s.value(2, "a") == std::nullopt);
   s.deliver(0, 2);
   CHECK(s.value(2, "a") == "second");
-  CHECK(s.replica(2).books().total() == 0);  // no conflict: it was a successor
+  CHECK(s.replica(2).books().log().total() == 0);  // no conflict: it was a successor
 }
 
 TEST_CASE(
@@ -48,10 +48,10 @@ TEST_CASE(
   s.deliver(0, 1);
   s.deliver(1, 0);
   CHECK(s.value(0, "a") == s.value(1, "a"));
-  const auto losses = s.replica(0).books().losses(0, 10);
+  const auto losses = s.replica(0).books().log().losses(0, 10);
   REQUIRE(losses.size() == 1);
   CHECK(losses[0].second.loser.value != s.value(0, "a"));
-  CHECK(s.replica(1).books().total() == 1);
+  CHECK(s.replica(1).books().log().total() == 1);
 }
 
 TEST_CASE(

@@ -80,7 +80,7 @@ std::string Schedule::check_accounts() {
     books.for_each_superseded([&](const Dot& dot) { superseded.insert(dot); });
     books.for_each_expired([&](const Dot& dot) { superseded.insert(dot); });
     books.for_each_lost([&](const Dot& dot) { lost.insert(dot); });
-    for (const auto& [number, loss] : books.losses(0, SIZE_MAX)) {
+    for (const auto& [number, loss] : books.log().losses(0, SIZE_MAX)) {
       const Write& loser = writes_.at(loss.loser.tag.dot);
       if (!loss.winner.tag.dot) continue;  // to a delete that is forgotten
       const Write& winner = writes_.at(loss.winner.tag.dot);

@@ -31,7 +31,10 @@ void make_valid(KeyspaceRequest& r) {
 void make_valid(FatesRequest& r) {
   for (WriteRange& w : r.writes) w = {w.actor, {w.after.value / 2}, {w.upto.value / 2}};
 }
-void make_valid(ImportRequest& r) { r.number /= 2; }
+void make_valid(ImportRequest& r) {
+  r.number /= 2;
+  r.ended_epoch /= 2;
+}
 void make_valid(TxnRequest& r) {
   for (auto* ops : {&r.success, &r.failure}) {
     std::erase_if(*ops, [](const RequestOp& op) { return op.op.index() == 0; });

@@ -1,0 +1,24 @@
+// Collects the conflict log of a cluster: that of each AP keyspace and the archive, from all
+// members.
+#pragma once
+
+#include <cstdint>
+#include <map>
+#include <string>
+
+#include "cli/cli.h"
+
+namespace capstan::node {
+
+struct ConflictList {
+  // By the ID of the losing write. Two AP keyspaces can use the same ID. An archived ID that is not
+  // unique gets the prefix "EPOCH/".
+  std::multimap<std::string, Conflict> entries;
+  std::uint64_t dropped = 0,
+                evicted = 0;  // entries without their values, and entries that are gone
+};
+
+// Obeys --keyspace, and says which members have not answered.
+OrExit<ConflictList> read_conflicts(Cli& cli);
+
+}  // namespace capstan::node

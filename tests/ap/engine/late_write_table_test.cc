@@ -1,0 +1,121 @@
+// The verdict on a late write, by origin, data type, TTL and what the cluster has done meanwhile.
+#include <doctest/doctest.h>
+
+#include <array>
+#include <string>
+
+#include "ap/replica/late_write.h"
+#include "tests/ap/engine/late_write_scenarios.h"
+
+namespace capstan::ap::test {
+namespace {
+
+struct LateCase {
+  const char* write;      // on the absent node
+  const char* meanwhile;  // in the cluster, later
+  const char* read;
+  const char* result;
+  LateWrite::Kind kind;
+  bool is_overtaken;  // by a later write to the same register
+  Verdict verdict;
+};
+
+std::array<LateCase, 14> late_cases() {
+  using enum LateWrite::Kind;
+  using enum Verdict;
+  return {{
+      {"set k a", "", "get k", "a", kValue, false, kMerge},
+      {"set k a", "set k b", "get k", "b", kValue, true, kConflict},
+      {"set k a", "set k b; del k", "get k", "nil", kValue, true, kConflict},
+      {"del old", "", "get old", "nil", kDelete, false, kMerge},
+      {"del old", "set old b", "get old", "b", kDelete, true, kConflict},
+      {"hset k f a", "", "hget k f", "a", kValue, false, kMerge},
+      {"hset k f a", "hset k f b", "hget k f", "b", kValue, true, kConflict},
+      {"hset k f a", "hset k f b; hdel k f", "hget k f", "nil", kValue, true, kConflict},
+      {"zadd k 1 m", "", "zscore k m", "1", kValue, false, kMerge},
+      {"rpush k a", "", "lindex k 0", "a", kValue, false, kMerge},
+      {"incrby k 5", "", "get k", "5", kIncrement, false, kMerge},
+      {"incrby k 5", "incrby k 2", "get k", "7", kIncrement, false, kMerge},
+      {"sadd k m", "", "sismember k m", "1", kPresence, false, kMerge},
+      {"sadd k m", "sadd k m; srem k m", "sismember k m", "1", kPresence, false, kMerge},
+  }};
+}
+
+void check_late_case(const LateCase& row, WayBack way, int ttl) {
+  INFO(std::string(row.write), ", then ", std::string(row.meanwhile), ", way ", int(way), ", TTL ",
+       ttl);
+  const bool has_expired = ttl == 3;
+  const Verdict verdict = has_expired ? Verdict::kSuperseded : row.verdict;
+  CHECK(verdict_on({.kind = row.kind,
+                    .has_expired = has_expired,
+                    .stamp = {2},
+                    .rival = {row.is_overtaken ? 4U : 0U}}) == verdict);
+  EngineWorld world(3);
+  world.put(1, "old", "v");
+  isolate_first(world);
+  redis(world, 0, row.write);
+  if (ttl != 0) redis(world, 0, "expire k " + std::to_string(ttl));
+  const FormerStore store(world, 0);
+  const auto copy = world.back_up(0);
+  replace_disk_of(world, 0);
+  if (*row.meanwhile != 0) redis(world, 1, row.meanwhile);
+  world.run(3 * kSecondTicks);
+  bring_back(world, way, store, copy);
+  for (std::size_t node = 0; node < 3; ++node) {
+    CHECK(redis(world, node, has_expired ? "exists k" : row.read) ==
+          (has_expired ? "0" : row.result));
+    if (ttl > 3 && *row.meanwhile == 0) CHECK(std::stoi(redis(world, node, "ttl k")) > ttl - 20);
+    const Reply log = world.get(node, ConflictsRequest{});
+    CHECK(std::get<ConflictsResult>(log.body).total == (verdict == Verdict::kConflict ? 1 : 0));
+  }
+}
+
+}  // namespace
+
+TEST_CASE("late writes: every origin gets the same verdict") {
+  for (const LateCase& row : late_cases()) {
+    for (const WayBack way : {WayBack::kOldCopy, WayBack::kSalvage, WayBack::kImport}) {
+      check_late_case(row, way, 0);
+      if (row.kind == LateWrite::Kind::kDelete) continue;
+      check_late_case(row, way, 9000);
+      if (*row.meanwhile == 0) check_late_case(row, way, 3);
+    }
+  }
+}
+
+TEST_CASE("conflict log: it lists an increment that a concurrent text hides") {
+  CHECK(text_hides_increments() == "");
+}
+
+TEST_CASE("conflict log: the replicas agree on several pages of entries, and on their deadlines") {
+  EngineWorld world(3);
+  isolate_first(world);
+  constexpr std::size_t kKeys = 3000;
+  for (const std::size_t node : {0U, 1U}) {
+    for (std::size_t i = 0; i < kKeys; ++i) {
+      const std::string value(i % 500 == 0 ? 700'000 : 10, 'v');
+      const DataRequest set{{"set", "k" + std::to_string(i), value, "ex", "9000"}};
+      world.submit(node, TxnRequest{{}, {{set}}, {}, true});
+    }
+    world.run(kSecondTicks);
+  }
+  world.heal();
+  world.run(5 * kSecondTicks);
+  replace_disk_of(world, 2);
+  for (std::size_t node = 0; node < 3; ++node) {
+    const Reply reply = world.get(node, ConflictsRequest{.limit = 2 * kKeys});
+    const auto& log = std::get<ConflictsResult>(reply.body).conflicts;
+    CHECK(log.size() == kKeys);
+    CHECK(std::ranges::count(log, 0, &Conflict::loser_expires_ms) == 0);
+  }
+  bool pulls = false;
+  world.on_send = [&](std::size_t, const Message& message) {
+    pulls = pulls || std::holds_alternative<ConflictPull>(message.body);
+  };
+  world.stop(1);
+  world.start(1);
+  world.run(2 * kSecondTicks);
+  CHECK(!pulls);
+}
+
+}  // namespace capstan::ap::test
