@@ -175,9 +175,10 @@ Loss lost_addition(const std::string& key, const Dot& addition, const LwwTag& wi
 void Books::increment_lost(const std::string& key, const Dot& dot, std::string amount,
                            const Cell& winner) {
   if (of_content(key) == WriteFate::kMerged) return merged(dot);
+  const bool is_sum = winner.live() && winner.value.empty();
   log_.add({key,
             {{{}, dot}, false, std::move(amount)},
-            {winner.tag, !winner.live(), winner.live() ? text_of(winner, key) : ""}});
+            {winner.tag, !winner.live(), is_sum ? text_of(winner, key) : winner.value}});
 }
 
 bool Books::misrouted(const Loss& loss) {

@@ -15,6 +15,7 @@ def listed(node, *flags):
 def lose_writes(cluster, prefix, count, value="lost"):
     """Lets `count` writes of the last node lose."""
     first, last = cluster.nodes[0], cluster.nodes[-1]
+    cluster.wait_ready()
     cluster.wait_converged()
     cluster.partition(last)
     cluster.wait_ready(*cluster.others(last))

@@ -54,19 +54,26 @@ void check_late_case(const LateCase& row, WayBack way, int ttl) {
   world.put(1, "old", "v");
   isolate_first(world);
   redis(world, 0, row.write);
-  if (ttl != 0) redis(world, 0, "expire k " + std::to_string(ttl));
+  if (ttl != 0) redis(world, 0, "pexpire k " + std::to_string(ttl * 1000));
   const FormerStore store(world, 0);
   const auto copy = world.back_up(0);
-  replace_disk_of(world, 0);
+  // A replaced disk changes the node ID, and a node salvages only its own increments exactly.
+  if (way != WayBack::kSalvage || row.kind != LateWrite::Kind::kIncrement)
+    replace_disk_of(world, 0);
   if (*row.meanwhile != 0) redis(world, 1, row.meanwhile);
   world.run(3 * kSecondTicks);
+  world.heal();
   bring_back(world, way, store, copy);
+  // A salvaged write has no causal context, so the value that it replaces counts as concurrent.
+  const bool replaces = way == WayBack::kSalvage && row.kind == LateWrite::Kind::kDelete;
   for (std::size_t node = 0; node < 3; ++node) {
     CHECK(redis(world, node, has_expired ? "exists k" : row.read) ==
           (has_expired ? "0" : row.result));
-    if (ttl > 3 && *row.meanwhile == 0) CHECK(std::stoi(redis(world, node, "ttl k")) > ttl - 20);
+    if (ttl > 3 && *row.meanwhile == 0)
+      CHECK(std::stoi(redis(world, node, "pttl k")) / 1000 > ttl - 20);
     const Reply log = world.get(node, ConflictsRequest{});
-    CHECK(std::get<ConflictsResult>(log.body).total == (verdict == Verdict::kConflict ? 1 : 0));
+    CHECK(std::get<ConflictsResult>(log.body).total ==
+          (verdict == Verdict::kConflict || replaces ? 1 : 0));
   }
 }
 
@@ -94,7 +101,7 @@ TEST_CASE("conflict log: the replicas agree on several pages of entries, and on 
   for (const std::size_t node : {0U, 1U}) {
     for (std::size_t i = 0; i < kKeys; ++i) {
       const std::string value(i % 500 == 0 ? 700'000 : 10, 'v');
-      const DataRequest set{{"set", "k" + std::to_string(i), value, "ex", "9000"}};
+      const DataRequest set{{"set", "k" + std::to_string(i), value, "px", "9000000"}};
       world.submit(node, TxnRequest{{}, {{set}}, {}, true});
     }
     world.run(kSecondTicks);
