@@ -488,9 +488,9 @@ int Cli::refuse(const ApiAnswer& answer, bool is_read) {
   if (!text.starts_with(opening)) text = opening + text;
   complain(outcome_sign(reply.outcome, err_) + text);
   if (verbose() && !answer.write_id.empty()) complain("write " + answer.write_id);
-  // the way out, as far as the sentence has not said it
-  const bool misses_others = reply.reason == Reason::kNoQuorum || reply.reason == Reason::kNoLeader;
-  if (misses_others && text.find("--node") == std::string::npos && !text.contains("weaker level")) {
+  // An AP refusal names its own remedy, which is a weaker level.
+  const bool lacks_cp_quorum = reply.reason == Reason::kNoQuorum && reply.mode == Mode::kCp;
+  if (lacks_cp_quorum || reply.reason == Reason::kNoLeader) {
     const char* local = !is_read ? "For a local, possibly stale read, use capstan get --stale."
                         : flags_.on("stale") ? ""
                                              : "For a local, possibly stale read, use --stale.";

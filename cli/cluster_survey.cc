@@ -104,6 +104,9 @@ ClusterSurvey survey_cluster(Cli& cli, const std::vector<PeerStatus>& members,
     auto answer = at ? std::ranges::find(answers, *at, &ApiAnswer::at) : answers.end();
     if (answer != answers.end() && !is_from_member(*answer)) {
       view.why = short_failure(*answer);
+      if (cli.plain() && answer->failure == ApiAnswer::Failure::kNobody && !answer->timed_out) {
+        view.why = "nobody there";  // scripts match this value
+      }
       if (const StatusResult* other = status_of(*answer)) {
         view.why = "wrong node";
         survey.warnings.push_back(other->name + " answers at " + view.address +

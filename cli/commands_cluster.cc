@@ -56,12 +56,7 @@ int show_status(Cli& cli, Epoch keyspace) {
     if (!survey.warnings.empty()) json.insert(json.size() - 1, ",\"warnings\":" + warnings);
     return cli.finish(json);
   }
-  if (cli.plain()) {
-    for (NodeView& view : survey.views) {
-      if (view.why == "unreachable") view.why = "nobody there";  // scripts match these values
-    }
-    return cli.finish(status_plain(survey.views));
-  }
+  if (cli.plain()) return cli.finish(status_plain(survey.views));
   return cli.finish(status_table(survey.views, survey.has_other_cluster) +
                     separated_by("\n", survey.warnings));
 }

@@ -105,7 +105,9 @@ int restore_backup_command(const Invocation& call, const Parsed& flags) {
     return call.fail("a restore needs cluster version 2 or later; omit --max-cluster-version.");
   }
   if (config->joins) {
-    return call.fail("a restore creates a new cluster: list all its members, including this node.");
+    return call.fail(
+        "a restore creates a new cluster: list all its members, including this node. Check --name "
+        "and --join.");
   }
   if (std::ranges::any_of(config->members, &ConfiguredMember::witness)) {
     return call.fail(
@@ -123,6 +125,10 @@ int restore_backup_command(const Invocation& call, const Parsed& flags) {
     return call.fail(error.context, error.code == ErrorCode::kInvalid ? kExitUsage : kExitNo);
   }
   report_restore(from, *done, config->data_dir);
+  if (!parsed.has("data-dir")) {
+    write_text(stderr, "note: --data-dir is not set. Start the node with --data-dir=" +
+                           config->data_dir + "; another directory lacks this data.\n");
+  }
   return kExitDone;
 }
 

@@ -329,7 +329,6 @@ std::string status_table(const std::vector<NodeView>& nodes, bool has_other_clus
   for (const NodeView& node : nodes) {
     if (!node.status) continue;
     for (const std::string& error : node.status->errors) {
-      if (error == "no leader") continue;  // STATE and the sentence about the quorum say it
       const bool names_itself = error.starts_with("lab: ") || error.starts_with(node.name + " ");
       const std::string line = names_itself ? error : node.name + ": " + error;
       if (told.insert(line).second) out += line + "\n";

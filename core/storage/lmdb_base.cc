@@ -472,9 +472,11 @@ Status LmdbBase::transact(const Work& work) {
   if (file_->used_map().size() > file_->map_bytes / 4 * 3) grow_map();
   for (;;) {
     const Status done = transact_once(work);
-    if (done || done.error().code != ErrorCode::kNoSpace) return done;
+    if (done) return done;
+    const bool map_is_full = done.error().code == ErrorCode::kTooLarge;
+    if (!map_is_full && done.error().code != ErrorCode::kNoSpace) return done;
     if (Status trimmed = file_->space.trim(); !trimmed) return trimmed;
-    if (!done.error().context.ends_with(mdb_strerror(MDB_MAP_FULL)) || !grow_map()) return done;
+    if (!map_is_full || !grow_map()) return fail(ErrorCode::kNoSpace, done.error().context);
   }
 }
 

@@ -125,7 +125,8 @@ std::unexpected<Error> failed(const char* call, int code) {
   // LMDB reports a short write as EIO, although no system call failed.
   if (code == EIO && errno != EIO) code = ENOSPC;
   ErrorCode kind = ErrorCode::kIo;
-  if (code == ENOSPC || code == EDQUOT || code == MDB_MAP_FULL) kind = ErrorCode::kNoSpace;
+  if (code == ENOSPC || code == EDQUOT) kind = ErrorCode::kNoSpace;
+  if (code == MDB_MAP_FULL) kind = ErrorCode::kTooLarge;  // LmdbBase::transact() grows the map
   if (code == ENOMEM) kind = ErrorCode::kTemporary;
   for (const int damage : {MDB_CORRUPTED, MDB_PAGE_NOTFOUND, MDB_INVALID, MDB_PANIC,
                            MDB_CURSOR_FULL, MDB_PAGE_FULL, MDB_INCOMPATIBLE}) {

@@ -262,6 +262,9 @@ std::string TlsSession::State::clause() {
                  ? "it does not trust the CA of the local certificate"
                  : "it does not trust the CA of " + options.certificate.flag + '=' +
                        options.certificate.path;
+    case SSL_R_SSLV3_ALERT_BAD_CERTIFICATE:
+      return "it rejected " + options.certificate.flag +
+             "; check that the certificate names the address of this host (" + text + ")";
     case SSL_R_SSLV3_ALERT_CERTIFICATE_REVOKED:
       return "its revocation list rejects the local certificate";
     case SSL_R_UNSUPPORTED_PROTOCOL:

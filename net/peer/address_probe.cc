@@ -2,8 +2,11 @@
 
 #include <random>
 #include <utility>
+#include <vector>
 
 #include "net/io/tls_refusal.h"
+#include "net/io/uv_loop.h"
+#include "net/peer/frame.h"
 
 namespace capstan::net {
 
@@ -25,7 +28,7 @@ bool AddressProbe::recognises(ByteView first) {
 
 // A proxy without a backend may answer with an error of its own.
 void AddressProbe::on_bytes(ByteView bytes) {
-  if (bytes.starts_with("HTTP/1.1 200 ") || bytes.contains(kTlsPortText)) {
+  if (bytes.starts_with("HTTP/1.1 200 ") || may_be_frame(bytes) || bytes.contains(kTlsPortText)) {
     return finish(OwnAddress::Leads::kOtherNode);
   }
   finish(OwnAddress::Leads::kNowhere, "another service answers there");
@@ -40,8 +43,31 @@ void AddressProbe::on_close(CloseReason why, const std::string& text) {
 
 void AddressProbe::finish(OwnAddress::Leads leads, std::string error) {
   timeout_.cancel();
+  const bool completed_tls =
+      stream_ && stream_->encrypted() && stream_->dial_stage() == DialStage::kConnected;
   stream_.reset();
-  if (done_) std::exchange(done_, nullptr)({leads, std::move(error)});
+  if (done_) std::exchange(done_, nullptr)({leads, std::move(error), completed_tls});
+}
+
+bool leads_to_listener(Loop& loop, const ListenAddress& at, const ListenAddress& listen) {
+  struct Receiver final : StreamEvents {
+    void on_bytes(ByteView bytes) override { probe->recognises(bytes); }
+    void on_close(CloseReason /*why*/, const std::string& /*text*/) override {}
+    std::unique_ptr<AddressProbe> probe;
+  } receiver;
+  std::vector<std::unique_ptr<TcpStream>> accepted;
+  const auto listener =
+      TcpListener::listen(loop, listen.host, listen.port, [&](std::unique_ptr<TcpStream> stream) {
+        accepted.emplace_back(std::move(stream))->set_events(receiver);
+      });
+  if (!listener) return false;
+  bool arrived = false;
+  receiver.probe = std::make_unique<AddressProbe>(loop, at, nullptr, [&](const OwnAddress& found) {
+    arrived = found.leads == OwnAddress::Leads::kHere;
+    loop.stop();
+  });
+  loop.run();
+  return arrived;
 }
 
 }  // namespace capstan::net

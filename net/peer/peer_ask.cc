@@ -44,7 +44,11 @@ struct PeerAsk::State final : LinkUser {
                                        : refusal);
     }
     if (once && !links.empty()) {
-      const auto failed = [](const auto& link) { return link->stage == Link::Stage::kOver; };
+      const auto failed = [&](const auto& link) {
+        return link->stage == Link::Stage::kOver ||
+               (now - link->opened >= connect_within &&
+                link->stream().dial_stage() < DialStage::kTlsHandshake);
+      };
       if (std::ranges::all_of(links, failed)) return give_up(refusal);
       return ticker.start(kMillisecond, [this] { ask(); });
     }
@@ -109,7 +113,7 @@ struct PeerAsk::State final : LinkUser {
       refusal = theirs->name + " runs a version that does not support joining";
       return;
     }
-    WhoIsThere answer{theirs->cluster, std::move(theirs->known), theirs->mode};
+    WhoIsThere answer{theirs->cluster, std::move(theirs->known), theirs->mode, theirs->name};
     if (rows) return take_copy_of(link, std::move(answer));
     link.end(false);
     over = true;
@@ -143,7 +147,7 @@ struct PeerAsk::State final : LinkUser {
   std::vector<ListenAddress> addresses;
   Done done;
   Rows rows;
-  Micros patience, until;
+  Micros patience, until, connect_within = 0;
   WhoIsThere who;         // as the giver says
   Link* giver = nullptr;  // of the copy
   std::vector<std::unique_ptr<Link>> links;
@@ -160,6 +164,9 @@ PeerAsk::PeerAsk(Loop& loop, const PeerOptions& options, std::string name,
 }
 PeerAsk::~PeerAsk() = default;
 
-void PeerAsk::ask_only_once() { state_->once = true; }
+void PeerAsk::ask_only_once(Micros connect_within) {
+  state_->once = true;
+  state_->connect_within = connect_within;
+}
 
 }  // namespace capstan::net

@@ -20,6 +20,7 @@ struct WhoIsThere {
   ClusterId cluster;
   std::vector<KnownMember> members;
   Mode founded_in = Mode::kCp;
+  std::string responder = {};
 };
 
 class PeerAsk {
@@ -36,8 +37,9 @@ class PeerAsk {
   using Rows = std::function<Status(ByteView piece)>;
   PeerAsk(Loop& loop, const PeerOptions& options, std::string name, std::vector<ListenAddress> at,
           Micros patience, Done done, Rows rows = nullptr);
-  // Gives up as soon as every address has failed or refused. Call it before the loop runs.
-  void ask_only_once();
+  // Gives up as soon as every address has failed or refused. A host that has not accepted the
+  // connection within `connect_within` has failed. Call it before the loop runs.
+  void ask_only_once(Micros connect_within);
   ~PeerAsk();
   PeerAsk(const PeerAsk&) = delete;
 

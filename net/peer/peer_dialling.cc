@@ -35,8 +35,9 @@ void PeerTransport::State::attempt(Peer& peer) {
     }
     auto link = std::make_unique<Link>(*this, Link::Stage::kDialled, peer.address.id, now());
     link->address_index = index;
-    const bool by_ip = peer.certified_by_ip && at.host == "localhost";
-    link->dial(loop, by_ip ? "127.0.0.1" : at.host, at.port, options.tls_for(at));
+    link->replaces_localhost = peer.certified_by_ip && at.host == "localhost";
+    link->dial(loop, link->replaces_localhost ? "127.0.0.1" : at.host, at.port,
+               options.tls_for(at));
     peer.attempts.push_back(std::move(link));
   }
 }
@@ -93,6 +94,13 @@ void PeerTransport::State::probe_own_address() {
 HostPort PeerTransport::advertised() const {
   const ListenAddress at = state_->advertised();
   return {at.host, at.port};
+}
+
+bool PeerTransport::has_open_handshake() const {
+  const auto is_open = [](const auto& link) { return stage_of(link) >= DialStage::kTlsHandshake; };
+  return std::ranges::any_of(state_->peers, [&](const auto& each) {
+    return std::ranges::any_of(each.second.attempts, is_open);
+  });
 }
 
 const OwnAddress& PeerTransport::own_address() const { return state_->own_address; }

@@ -91,6 +91,7 @@ std::optional<std::string> PeerTransport::State::unknown_address(const Peer& pee
 
 void PeerTransport::State::link_connected(Link& link) {
   if (Peer* peer = find(link.peer)) {
+    if (link.replaces_localhost) peer->localhost_error.clear();
     send_own(*peer, link, FrameKind::kHello,
              encode_hello(hello_to(link.peer, !peer->ours_to_dial)));
   }
@@ -347,20 +348,25 @@ void PeerTransport::State::attempt_ended(Peer& peer, Link& link, CloseReason why
   } else {
     dial_failed(peer, link, text);
   }
+  // Release 0.1.0 dialled localhost as 127.0.0.1, so a certificate may name only that address. A
+  // TLS error at the name is therefore reported only when the address has failed too.
+  const std::vector<ListenAddress> addresses = addresses_of(peer);
+  std::string tls_error = why == CloseReason::kNoTls ? text : "";
+  if (link.replaces_localhost) {
+    if (!peer.localhost_error.empty()) tls_error = std::exchange(peer.localhost_error, {});
+    peer.certified_by_ip = tls_error.empty();
+  } else if (!tls_error.empty() && link.address_index < addresses.size() &&
+             addresses[link.address_index].host == "localhost") {
+    peer.certified_by_ip = true;
+    peer.localhost_error = std::exchange(tls_error, {});
+  }
   drop(link);
   if (deaf_to(peer.address.id)) return;
-  if (why == CloseReason::kNoTls && text.contains(" not valid for ")) {
-    // Release 0.1.0 dialled localhost as 127.0.0.1, so a certificate may name only that address.
-    const std::string names = text.substr(text.find(" not valid for "));
-    peer.certified_by_ip =
-        names.starts_with(" not valid for localhost;") && names.contains("127.0.0.1");
-    if (peer.certified_by_ip) return;
-  }
   if (why == CloseReason::kPlaintext) {
     peer.seen.mismatch = name + " uses TLS for peer connections, but " + peer.address.name +
                          " responded in plaintext" + std::string(kSameTls);
-  } else if (why == CloseReason::kNoTls) {
-    peer.seen.mismatch = name + " cannot connect to " + peer.address.name + ": " + text;
+  } else if (!tls_error.empty()) {
+    peer.seen.mismatch = name + " cannot connect to " + peer.address.name + ": " + tls_error;
   } else {
     return;
   }

@@ -104,6 +104,7 @@ class Link : public StreamEvents {
   Micros heard_at = 0;        // likewise, of its last frame
   bool ended_unseen = false;  // ended behind a cut: nobody may know yet
   std::string end_text;
+  bool replaces_localhost = false;  // dialled at 127.0.0.1; see Peer::certified_by_ip
   std::size_t address_index = 0;  // among those of the peer; only for a dialled link
   Micros least_round_trip = 0;    // until the first pong, the duration of the handshake
   std::uint64_t pongs = 0;

@@ -39,6 +39,7 @@ struct PeerTransport::State final : LinkUser {
     std::optional<PeerUrls> announced;  // in its last handshake
     bool guest = false;
     bool certified_by_ip = false;  // listed as localhost, with a certificate for 127.0.0.1
+    std::string localhost_error = {};  // of TLS at that name, while 127.0.0.1 is being tried
     bool ours_to_dial = false;     // else we knock
     std::unique_ptr<Link> link;
     // Frames that the lab's delay keeps from the link, oldest first.

@@ -168,6 +168,7 @@ struct OwnAddress {
   enum class Leads : std::uint8_t { kUnknown, kHere, kOtherNode, kTlsFailure, kNowhere };
   Leads leads = Leads::kUnknown;
   std::string error = {};
+  bool completed_tls = false;  // the other end has a trusted certificate for the address
 };
 
 // Counted at the frame layer, headers and padding included; what faults dropped is not in bytes.
@@ -211,6 +212,8 @@ class PeerTransport {
   // The first peer address that this node advertises, and the result of its last probe.
   HostPort advertised() const;
   const OwnAddress& own_address() const;
+  // Whether the host of a peer without a link has accepted a connection, and has not answered yet.
+  bool has_open_handshake() const;
   // Of one peer, over all its connections; of all together with MemberId{}.
   PeerCounts counts(MemberId peer = {}) const;
 

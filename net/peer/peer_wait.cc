@@ -1,5 +1,6 @@
 #include "net/peer/peer_wait.h"
 
+#include <algorithm>
 #include <utility>
 
 #include "net/io/uv_loop.h"
@@ -37,7 +38,8 @@ struct DiallerWait final : LinkUser {
 
 }  // namespace
 
-std::optional<Hello> wait_for_dialler(Loop& loop, const PeerOptions& options, Micros patience) {
+std::optional<Hello> wait_for_dialler(Loop& loop, const PeerOptions& options,
+                                      DiallerPatience patience) {
   DiallerWait wait(loop, options);
   std::vector<std::unique_ptr<Link>> links;
   const auto accept = [&](std::unique_ptr<TcpStream> stream) {
@@ -55,7 +57,12 @@ std::optional<Hello> wait_for_dialler(Loop& loop, const PeerOptions& options, Mi
   }
   if (listeners.empty()) return std::nullopt;
   Timer timeout(loop);
-  timeout.start(patience, [&loop] { loop.stop(); });
+  timeout.every(10 * kMillisecond, [&, began = Loop::clock().monotonic] {
+    const auto is_open = [](const auto& link) { return link->stage != Link::Stage::kOver; };
+    const Micros limit =
+        std::ranges::any_of(links, is_open) ? patience.for_handshake : patience.for_connection;
+    if (loop.now().monotonic - began >= limit) loop.stop();
+  });
   loop.run();
   return std::move(wait.found);
 }

@@ -8,8 +8,14 @@
 
 namespace capstan::net {
 
-// Runs `loop` and listens on `options.listen` for at most `patience`. Returns the first handshake
-// from a formed cluster with the same token. It sends no reply and closes the ports again.
-std::optional<Hello> wait_for_dialler(Loop& loop, const PeerOptions& options, Micros patience);
+struct DiallerPatience {
+  Micros for_connection;
+  Micros for_handshake;  // applies instead while an accepted connection is open
+};
+
+// Runs `loop` and listens on `options.listen`. Returns the first handshake from a formed cluster
+// with the same token. It sends no reply and closes the ports again.
+std::optional<Hello> wait_for_dialler(Loop& loop, const PeerOptions& options,
+                                      DiallerPatience patience);
 
 }  // namespace capstan::net

@@ -28,14 +28,6 @@ std::optional<Diagnosis> diagnose_majority(const Observations& seen) {
                        "restore-backup --from-data-dir, or restore a backup"};
 }
 
-std::optional<Diagnosis> diagnose_join(const Observations& seen) {
-  if (!seen.awaits_member_list) return std::nullopt;
-  return Diagnosis{ProblemCause::kJoinIncomplete, "",
-                   seen.name + " is an initial member, but its --join or --initial-cluster flags " +
-                       "were not the initial ones, so it waits for a membership change",
-                   "Run capstan members update " + seen.name + ' ' + to_text(seen.advertised)};
-}
-
 std::optional<Diagnosis> diagnose_own_address(const Observations& seen) {
   using Leads = net::OwnAddress::Leads;
   if (!seen.expects_peers || seen.own_address.leads == Leads::kUnknown) return std::nullopt;
@@ -70,7 +62,7 @@ std::optional<Diagnosis> diagnose_own_address(const Observations& seen) {
     // If the address is right, this is a partition, in which an AP node stays ready.
     found.fails_readiness = !has_link && (fails || is_loopback);
     if (!fails && !is_loopback) {
-      found.action = "Check the firewall, and that " + seen.advertised.host +
+      found.action = "Check the firewall, the peer certificate, and that " + seen.advertised.host +
                      " is the same host on every member: getent hosts " + seen.advertised.host;
     }
   } else if (is_loopback) {
@@ -145,7 +137,6 @@ std::vector<Diagnosis> diagnose(const Observations& seen) {
     all.push_back(*std::move(found));
   };
   add(diagnose_majority(seen));
-  add(diagnose_join(seen));
   add(diagnose_own_address(seen));
   for (const Observations::Peer& peer : seen.peers) add(diagnose_peer(seen, peer));
   for (const auto& expiry : seen.certificates) add(diagnose_certificate(expiry, seen.wall));

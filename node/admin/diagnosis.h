@@ -19,7 +19,6 @@ namespace capstan::node {
 
 enum class ProblemCause : std::uint8_t {
   kMajorityLost,
-  kJoinIncomplete,
   kAddressTaken,
   kAddressUnreachable,
   kCertificateExpired,
@@ -32,10 +31,10 @@ enum class ProblemCause : std::uint8_t {
   kCertificateExpiring,
 };
 // The labels of `capstan_problems`, and the events of the server log.
-inline constexpr std::array<std::string_view, 12> kProblemCauseNames{
-    "majority_lost",       "join_incomplete", "address_taken",   "address_unreachable",
-    "certificate_expired", "peer_mismatch",   "peer_unresolved", "peer_not_listening",
-    "peer_unreachable",    "peer_silent",     "peer_slow",       "certificate_expiring"};
+inline constexpr std::array<std::string_view, 11> kProblemCauseNames{
+    "majority_lost", "address_taken",   "address_unreachable", "certificate_expired",
+    "peer_mismatch", "peer_unresolved", "peer_not_listening",  "peer_unreachable",
+    "peer_silent",   "peer_slow",       "certificate_expiring"};
 
 struct Diagnosis {
   ProblemCause cause;
@@ -62,8 +61,6 @@ struct Observations {
   // The voters that have lost their Raft log, if the others are too few for a quorum.
   std::vector<std::string> lost_majority = {};
   bool has_lost_log = false;  // this node; its list of voters may then be outdated
-  // An initial member has joined like a new one, and follows a log that has no member list.
-  bool awaits_member_list = false;
   std::vector<net::CertificateExpiry> certificates = {};
   Micros wall = 0;
 };

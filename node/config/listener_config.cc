@@ -135,7 +135,7 @@ Checked<const ConfiguredMember*> joining(ServeConfig& config, const std::string&
   if (any_address(listen.host)) {
     return wrong("--listen=" + to_text(listen) +
                  " is a wildcard address. To join a cluster, specify an address that the other "
-                 "members can reach.");
+                 "members can reach. If this node is an initial member, correct --name or --join.");
   }
   config.joins = true;
   for (const ConfiguredMember& member : config.members) {
@@ -172,7 +172,8 @@ Checked<const ConfiguredMember*> self_in_join(ServeConfig& config, const Parsed&
     }
     if (by_name == nullptr) {
       return wrong("--name=" + name + " is not in --join, which lists " + names_of(config.members) +
-                   "; add " + name + "=HOST:PORT on every node.");
+                   "; add " + name + "=HOST:PORT on every node. To join an existing cluster, " +
+                   "specify this host's address in --listen.");
     }
     if (by_address != nullptr && by_address != by_name) {
       return wrong(flag + " is " + by_address->name + "'s address in --join, but --name is " +
@@ -265,6 +266,9 @@ Checked<void> short_form(const Parsed& parsed, ServeConfig& config) {
                  config.name + " at " + to_text(own) + "; correct one of them.");
   }
   config.has_join_list = parsed.has("join");
+  const bool names_itself = parsed.has("name") && parsed.text("join").contains('=');
+  config.assumes_own_entry = config.has_join_list && config.members.size() == 1 && !config.joins &&
+                             !advertised && !names_itself;
   config.usual_peer_tls = has_certificate(parsed, kPeerPort);
   config.listen_client = {{*listen, clients.tls}};
   config.listen_peer = {

@@ -20,17 +20,34 @@ std::string listen_obstacle(const Url& url) {
   return net::is_local_address(found->front()) ? "" : "address not available";
 }
 
-// This node is not listening yet, so even a failed TLS handshake comes from another process.
+net::ListenAddress probe_address(const HostPort& at) {
+  return {at.host, static_cast<std::uint16_t>(at.port)};
+}
+
+// This node is not listening yet, so any TLS handshake comes from another process. A member closes
+// the connection after the handshake while it looks up the names in this node's certificate.
 bool another_node_answers(net::Loop& loop, const ServeConfig& config, const HostPort& own) {
   using Leads = net::OwnAddress::Leads;
-  Leads leads = Leads::kUnknown;
-  const net::AddressProbe probe(loop, {own.host, static_cast<std::uint16_t>(own.port)},
-                                config.peer_tls, [&](const net::OwnAddress& found) {
-                                  leads = found.leads;
+  net::OwnAddress found;
+  const net::AddressProbe probe(loop, probe_address(own), config.peer_tls,
+                                [&](const net::OwnAddress& result) {
+                                  found = result;
                                   loop.stop();
                                 });
   loop.run();
-  return leads == Leads::kOtherNode || leads == Leads::kTlsFailure;
+  return found.leads == Leads::kOtherNode || found.leads == Leads::kTlsFailure ||
+         found.completed_tls;
+}
+
+// Silence proves nothing about an address behind a router, which may translate it only for other
+// hosts. The test uses the client port, because a single node needs no other port forwarded.
+bool belongs_to_another_host(net::Loop& loop, const HostPort& address, const HostPort& listener) {
+  const net::Resolved found = net::resolve_blocking(address.host);
+  const bool is_other_loopback = net::is_loopback_host(address.host) &&
+                                 net::is_loopback_host(listener.host) &&
+                                 normal(address) != normal(listener);
+  return (is_other_loopback || (found && net::is_neighbour_address(found->front()))) &&
+         !net::leads_to_listener(loop, probe_address(address), probe_address(listener));
 }
 
 std::optional<std::string> address_facing_members(const ServeConfig& config) {
@@ -75,14 +92,14 @@ void listen_beyond_loopback(ServeConfig& config, const std::string& name) {
 Status settle_own_address(net::Loop& loop, ServeConfig& config, bool is_first_start) {
   const PeerUrls own =
       std::ranges::find(config.members, config.name, &ConfiguredMember::name)->peer;
+  const HostPort for_clients{own.host, own.port - 1};  // with --join
   const Url listener = config.listen_peer.front();
   const std::string obstacle = listen_obstacle(listener);
   const bool binds_own = obstacle.empty() && same_address(own, listener);
   if (config.has_join_list && !binds_own && is_first_start &&
       another_node_answers(loop, config, own)) {
     return fail(ErrorCode::kInvalid,
-                "this node would run as " + config.name + " at " +
-                    to_text(HostPort{own.host, own.port - 1}) +
+                "this node would run as " + config.name + " at " + to_text(for_clients) +
                     ", but another node answers there. To join its cluster, specify a --name that "
                     "no member has, and this host's address in --listen. If this node is an "
                     "initial member, correct --name or --join.");
@@ -91,6 +108,16 @@ Status settle_own_address(net::Loop& loop, ServeConfig& config, bool is_first_st
     return fail(ErrorCode::kTemporary, "listen " + to_text(listener) + ": " + obstacle +
                                            ". Check that this host is " + config.name +
                                            " (--name) and has the address " + listener.host + ".");
+  }
+  if (is_first_start && config.assumes_own_entry && !binds_own &&
+      belongs_to_another_host(loop, for_clients, config.listen_client.front())) {
+    return fail(ErrorCode::kTemporary,
+                "this node would found a cluster as " + config.name + " at " +
+                    to_text(for_clients) +
+                    ", the only address in --join, but that address does not lead to it. To join a "
+                    "cluster there, start that cluster and specify a --name that no member has. If "
+                    "the address is this node's, specify --advertise=" +
+                    to_text(for_clients) + ".");
   }
   if (is_first_start && !config.join_through.empty() && net::is_loopback_host(own.host)) {
     if (const std::optional<std::string> address = address_facing_members(config)) {

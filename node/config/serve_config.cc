@@ -201,11 +201,9 @@ void note_loopback(ServeConfig& config) {
 
 void complete(const Parsed& parsed, ServeConfig& config) {
   config.token = parsed.text("initial-cluster-token");
-  std::vector<std::string> names, places;
+  std::vector<std::string> places;
   for (ConfiguredMember& member : config.members) {
     member.id = member_id(config.token, member.name);
-    // No name has a = in it.
-    names.push_back(member.name + (member.witness ? "=witness" : ""));
     const bool is_list = !member.peer.list().empty();
     places.push_back(member.name + "=" +
                      (is_list ? to_text(member.peer) : to_text(normal(member.peer))) +
@@ -215,7 +213,7 @@ void complete(const Parsed& parsed, ServeConfig& config) {
       member.client_urls = config.advertise_client;
     }
   }
-  config.cluster = cluster_id(config.token, names);
+  config.cluster = initial_cluster_id(config);
   std::ranges::sort(places);
   config.list_text = separated_by(",", places);
   config.data_dir =
@@ -267,6 +265,15 @@ ClusterId cluster_id(std::string_view token, std::vector<std::string> names) {
   for (const std::string& name : names) text += '\0' + name;
   const std::uint64_t hash = xxh3(text, 0x636c7573746572);
   return {hash == 0 ? 1 : hash};
+}
+
+ClusterId initial_cluster_id(const ServeConfig& config) {
+  std::vector<std::string> names;
+  for (const ConfiguredMember& member : config.members) {
+    // No name has a = in it.
+    names.push_back(member.name + (member.witness ? "=witness" : ""));
+  }
+  return cluster_id(config.token, std::move(names));
 }
 
 static Checked<ServeConfig> read_serve_config(const Parsed& parsed) {

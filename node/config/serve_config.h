@@ -57,6 +57,8 @@ struct ServeConfig {
   std::vector<HostPort> join_through;
   bool authenticates_peers = false;
   bool has_join_list = false;  // --join was given
+  // --join has one entry, and neither --advertise nor a name in that entry assigns it to this node.
+  bool assumes_own_entry = false;
   std::string list_text;  // n1=127.0.0.1:2380,... sorted: equal on nodes that agree
   Micros heartbeat_interval = kHeartbeatInterval;
   Micros election_timeout = kElectionTimeout;
@@ -109,5 +111,7 @@ Checked<Consistency> consistency_flag(const Parsed& parsed, std::optional<Mode> 
 // The stable place of a member in its cluster.
 MemberId member_id(std::string_view token, std::string_view name);
 ClusterId cluster_id(std::string_view token, std::vector<std::string> names);
+// The ID of the cluster that these members would found with this token.
+ClusterId initial_cluster_id(const ServeConfig& config);
 
 }  // namespace capstan::node

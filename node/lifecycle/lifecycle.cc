@@ -33,6 +33,20 @@ std::string removal_text(const std::string& name) {
          "To rejoin, add it again and start it with a new data directory.";
 }
 
+// Members that restore different files, or with different lists, get different clusters.
+std::optional<std::string> restore_mismatch(const MemberFacts& members,
+                                            const PeerRejections& rejections) {
+  for (const MemberFacts::Entry& member : members.present) {
+    const auto found = rejections.holders().find(member.id);
+    if (found == rejections.holders().end()) continue;
+    const PeerRefusal& refusal = found->second;
+    if (refusal.text.empty() || refusal.data == PeerData::kUnknown) continue;
+    return " was restored, but " + member.name + " refuses it: " + refusal.text +
+           ". Run capstan restore-backup with the same file and --join on every member";
+  }
+  return std::nullopt;
+}
+
 }  // namespace
 
 std::string_view to_text(LifecycleState state) {
@@ -46,7 +60,11 @@ Lifecycle::Lifecycle(LifecycleOptions options, LifecycleRecord record)
     : options_(std::move(options)),
       record_(std::move(record)),
       formed_(options_.joins || options_.accepted),
-      reported_removed_(options_.removed) {}
+      reported_removed_(options_.removed) {
+  for (const MemberId holder : record_.holders) rejections_.add_holder(holder);
+  if (options_.holder) rejections_.add_holder(options_.holder);
+  record_holders();
+}
 
 // ---- Inputs -------------------------------------------------------------------------------------
 
@@ -83,9 +101,7 @@ void Lifecycle::connected(const PeerGreeting& peer) {
   backlog_.connected(peer.member, link.greeting ? link.greeting->presence : std::nullopt,
                      !was_ready_);
   contenders_.erase(peer.member);
-  rejections_.connected(peer.member);
-  holders_.erase(peer.member);
-  if (link.greeting && link.greeting->founding) holders_[peer.member] = {};
+  rejections_.connected(peer.member, link.greeting && link.greeting->founding);
   has_news_ = true;
 }
 
@@ -101,10 +117,6 @@ void Lifecycle::disconnected(MemberId peer) {
 }
 
 void Lifecycle::refused(MemberId by, bool same_cluster, PeerRefusal reason, Micros now) {
-  if (reason.data == PeerData::kNone) holders_.erase(by);
-  if (reason.data >= PeerData::kCluster && !mutants::refusing_member_ignored) {
-    holders_[by] = reason.cause != PeerRefusal::Cause::kDuplicate ? reason : PeerRefusal();
-  }
   rejections_.refused(by, same_cluster, std::move(reason), now);
   has_news_ = true;
 }
@@ -131,10 +143,14 @@ PeerVerdict Lifecycle::admit(const PeerGreeting& peer, const LiveLink* link, Mic
   const auto refuse = [](std::string text, PeerRefusal::Cause cause = PeerRefusal::Cause::kOther) {
     return PeerVerdict{PeerVerdict::Kind::kRefuse, {cause, std::move(text)}};
   };
+  const std::optional<LifecycleGreeting> theirs = greeting_of(peer);
+  const bool is_other_member = peer.member != options_.self && is_listed(peer.member);
+  if (theirs && theirs->founding && is_other_member && !mutants::greeting_ignored) {
+    rejections_.add_holder(peer.member);
+  }
   if (peer.other_cluster) {
     // The flags do not give the ID of a restored cluster, so its wiped first member cannot rejoin
     // or merge. A node that was itself restored is replacing the peer's cluster.
-    const std::optional<LifecycleGreeting> theirs = greeting_of(peer);
     if (theirs && theirs->members > 1 && theirs->founding && theirs->founding->is_restored() &&
         options_.id_from_flags && is_sole_member() && !mutants::restored_cluster_ignored) {
       enter_conflict(peer);
@@ -248,6 +264,7 @@ Lifecycle::Output Lifecycle::step(const NodeFacts& facts,
   Output out;
   for (const auto& [from, notice] : std::exchange(inbox_, {})) take_notice(from, notice, replicas);
   if (!record_.founding) out.founded = try_founding(facts);
+  record_holders();
   follow_replicas(replicas);
   if (has_replicas) {
     const bool waits = options_.has_notices && !facts.witness;
@@ -324,10 +341,22 @@ bool Lifecycle::take_founding(const Founding& theirs) {
   return true;
 }
 
-// A listed member with data, to which this empty AP node has no link.
+bool Lifecycle::may_found_by_majority() const {
+  return !record_.founding && !options_.joins && options_.mode == Mode::kAp;
+}
+
+void Lifecycle::record_holders() {
+  record_.holders.clear();
+  if (!may_found_by_majority() || mutants::awaited_member_forgotten) return;
+  for (const auto& [member, refusal] : rejections_.holders()) {
+    if (refusal.data != PeerData::kUnknown) record_.holders.push_back(member);
+  }
+}
+
+// A listed member that may have data, and to which this empty AP node has no link.
 MemberId Lifecycle::awaited() const {
-  if (record_.founding || options_.joins || options_.mode != Mode::kAp) return {};
-  for (const auto& [member, refusal] : holders_) {
+  if (!may_found_by_majority()) return {};
+  for (const auto& [member, refusal] : rejections_.holders()) {
     if (is_listed(member) && !has_link(member)) return member;
   }
   return {};
@@ -373,7 +402,9 @@ bool Lifecycle::try_founding(const NodeFacts& facts) {
   if (existing == &kOfOlderRelease) record_.founding = *existing;
   const std::size_t listed = members_.present.size();
   const bool has_majority = 2 * founders.size() > listed || mutants::founds_alone;
-  const bool has_waited = founders.size() == listed || now_ - *started_at_ >= kFoundingDelay;
+  const bool expects_answer = network_.has_open_handshake && !mutants::slow_handshake_ignored;
+  const Micros delay = expects_answer ? kHandshakeWait : kFoundingDelay;
+  const bool has_waited = founders.size() == listed || now_ - *started_at_ >= delay;
   if (existing != nullptr || options_.joins || !has_majority || !has_waited) return false;
   if (awaited_by_any()) return false;  // L6
   // A damaged record means that the cluster may exist, and any absent member may hold its data.
@@ -502,9 +533,10 @@ void Lifecycle::follow_standing(const NodeFacts& facts) {
 std::optional<std::string> Lifecycle::refusal_of_cluster() const {
   if (options_.joins || (record_.founding && record_.founding->complete)) return std::nullopt;
   for (const MemberFacts::Entry& member : members_.present) {
-    const auto found = holders_.find(member.id);
-    if (found == holders_.end() || found->second.text.empty()) continue;
+    const auto found = rejections_.holders().find(member.id);
+    if (found == rejections_.holders().end()) continue;
     const PeerRefusal& refusal = found->second;
+    if (refusal.text.empty() || refusal.data == PeerData::kUnknown) continue;
     const bool replaces = options_.id_from_flags && refusal.data == PeerData::kRestored &&
                           refusal.cause == PeerRefusal::Cause::kMemberList;
     if (record_.founding && !replaces) continue;
@@ -512,7 +544,8 @@ std::optional<std::string> Lifecycle::refusal_of_cluster() const {
            options_.name +
            " must not run a second one. To discard that cluster, empty the data directory of " +
            member.name + ". To join it, start " + options_.name +
-           " on a new data directory with --join=" + member.name + "=CLIENT_ADDRESS";
+           " on a new data directory with --join=" + member.name +
+           "=CLIENT_ADDRESS and its own address in --listen";
   }
   return std::nullopt;
 }
@@ -523,15 +556,25 @@ std::string Lifecycle::founding_text() const {
   const auto holder =
       std::ranges::find(members_.present, awaited_by_any(), &MemberFacts::Entry::id);
   if (holder != members_.present.end()) {
-    return waits + holder->name + ", which has the data of a cluster. Start " + holder->name +
-           " or restore the connection to it. If its data is lost, restart the empty nodes "
-           "together";
+    const auto last = rejections_.holders().find(holder->id);
+    const bool has_refused = last != rejections_.holders().end() && !last->second.text.empty();
+    return waits + holder->name + ", which may have the data of a cluster. " +
+           (has_refused ? last->second.text
+                        : "Start " + holder->name + " or restore the connection to it") +
+           ". If its data is lost, start it on an empty directory";
   }
   return waits + "its cluster or for " +
          (options_.mode == Mode::kAp ? "a majority of the" : "all") + " members to found one";
 }
 
 std::optional<std::string> Lifecycle::rejection() const {
+  if (network_.address_is_taken && options_.id_from_flags && members_.present.size() == 1 &&
+      !mutants::taken_address_ignored) {
+    return options_.name +
+           " accepts no writes: it has taken the address in --join for its own, but another node "
+           "answers there. To join that node, use a new --name and data directory. Recover the "
+           "present directory with capstan restore-backup --from-data-dir.";
+  }
   // Empty nodes can found a cluster before they reach a member that was restored from a backup. A
   // cluster that has ever connected all its members cannot be stopped that way.
   if (options_.id_from_flags && !(record_.founding && record_.founding->complete)) {
@@ -595,6 +638,12 @@ Lifecycle::Assessment Lifecycle::assess_node(const NodeFacts& facts) const {
     return {kJoining, name + " is joining the cluster"};
   }
   if (is_new) return {kFounding, founding_text()};
+  const bool is_restored_alone = stored_data() == PeerData::kRestored &&
+                                 !record_.founding->complete && !has_link() &&
+                                 !mutants::lone_restore_ready;
+  if (const auto why = is_restored_alone ? restore_mismatch(members_, rejections_) : std::nullopt) {
+    return {kFounding, name + *why};
+  }
   if (facts.standing == NodeStanding::kRecovering || facts.log_recovering || is_filling()) {
     return {kRebuilding, name + " lacks data that the other members have, and is fetching it"};
   }

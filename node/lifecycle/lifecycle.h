@@ -23,8 +23,9 @@
 //   L3  A restart does not end a fill: the record marks a new disk before its stores take a write.
 //   L4  A member has at most one link, and a live link is never replaced by another process.
 //   L5  The states removed and conflict are final, and neither changes any stored data.
-//   L6  A process that has heard of a listed member with data founds no cluster, until that member
-//       itself says that it is empty.
+//   L6  A node that has heard of a listed member with data founds no cluster, until that member
+//       itself says that it is empty. The record keeps such members across a restart. A member that
+//       refuses the node without saying what it has counts too, but is not recorded.
 #pragma once
 
 #include <cstdint>
@@ -73,12 +74,15 @@ struct LifecycleOptions {
   bool removed = false;        // CP: a peer reported the removal before this start
   bool id_from_flags = false;  // false for a restored cluster
   bool has_notices = true;     // false if the driver carries no lifecycle messages
+  MemberId holder = {};        // a member that has answered for a cluster during this start
 };
 
 class Lifecycle {
  public:
   // An AP majority waits this long for a member that may have the data. Peers redial sooner.
   static constexpr Micros kFoundingDelay = 450 * kMillisecond;
+  // It waits up to this long while a handshake is open. With TLS, that takes three round trips.
+  static constexpr Micros kHandshakeWait = 3 * kSecond;
   // Requests wait this long for a fill before they are refused.
   static constexpr Micros kFillWait = 2 * kSecond;
   // A removed node keeps running this long, so that the reply to its removal can leave.
@@ -88,6 +92,7 @@ class Lifecycle {
 
   // ---- Inputs. They take effect at the next step().
   void set_members(MemberFacts members);
+  void set_network(NetworkFacts network) { network_ = network; }
   // `damaged`: the engine is replacing a corrupted backend.
   void store_opened(GroupId store, bool damaged, const VersionVector& unsalvaged = {});
   void store_closed(GroupId store);
@@ -180,6 +185,8 @@ class Lifecycle {
   void take_notice(MemberId from, const LifecycleNotice& notice,
                    const std::vector<ReplicaFacts>& replicas);
   bool take_founding(const Founding& theirs);
+  bool may_found_by_majority() const;
+  void record_holders();
   MemberId awaited() const;
   MemberId awaited_by_any() const;
   std::string founding_text() const;
@@ -203,8 +210,7 @@ class Lifecycle {
   std::map<MemberId, Contender> contenders_;
   std::map<GroupId, Replica> replicas_;
   PeerRejections rejections_;
-  // The peers that had data at the last contact. The text is empty unless they refused this node.
-  std::map<MemberId, PeerRefusal> holders_;
+  NetworkFacts network_;
   Backlog backlog_{options_.self};
 
   // Inputs for the next step.

@@ -26,6 +26,12 @@ struct MemberFacts {
   bool grown = false;                  // AP: the members are not those of the first start
 };
 
+// What the peer transport knows, apart from links and refusals.
+struct NetworkFacts {
+  bool has_open_handshake = false;  // a member's host has accepted a connection that is no link yet
+  bool address_is_taken = false;    // another node answers at the only address in --join
+};
+
 struct NodeFacts {
   // This node's place in the default group.
   enum class Standing : std::uint8_t {

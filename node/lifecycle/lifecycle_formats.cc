@@ -47,6 +47,7 @@ void lifecycle_fields(auto io, Like<LifecycleRecord> auto& record) {
   io.flags(record.new_disk, record.was_damaged);
   io.map(record.filled, kAsVarint, [](auto each, auto& filled) { each.flags(filled); });
   io.bytes(record.conflict);
+  if (io.has_tail(!record.holders.empty())) io.list(record.holders, kAsU64);
 }
 
 void lifecycle_fields(auto io, Like<LifecycleGreeting> auto& greeting) {

@@ -44,6 +44,7 @@ struct LifecycleRecord {
   std::map<GroupId, bool> filled = {};    // by AP store; without an entry: !new_disk
   std::string conflict = {};              // why the node must not serve again
   bool was_damaged = false;               // it replaces a damaged record; reset with new_disk
+  std::vector<MemberId> holders = {};     // AP, until it has a founding: the peers that have data
   friend bool operator==(const LifecycleRecord&, const LifecycleRecord&) = default;
 };
 

@@ -3,10 +3,19 @@
 #include <algorithm>
 #include <utility>
 
+#include "node/lifecycle/mutants.h"
+
 namespace capstan::node {
 
 void PeerRejections::refused(MemberId by, bool same_cluster, PeerRefusal refusal, Micros now) {
   using enum PeerRefusal::Cause;
+  if (refusal.data == PeerData::kNone) {
+    holders_.erase(by);
+  } else if (refusal.data == PeerData::kUnknown) {
+    if (!mutants::failed_handshake_ignored) holders_.try_emplace(by, refusal);
+  } else if (!mutants::refusing_member_ignored) {
+    holders_[by] = refusal.cause != kDuplicate ? refusal : PeerRefusal{.data = refusal.data};
+  }
   const bool from_member = same_cluster && refusal.cause != kWrongAddress;
   Entry& entry = refusals_[by];
   if (entry.from_member && !from_member && !entry.outdated) return;  // an old address of the peer
@@ -19,9 +28,16 @@ void PeerRejections::refused(MemberId by, bool same_cluster, PeerRefusal refusal
 }
 
 // Two removed members can still connect to each other, and so can a copy and a third member.
-void PeerRejections::connected(MemberId peer) {
+void PeerRejections::connected(MemberId peer, bool has_data) {
+  holders_.erase(peer);
+  if (has_data) add_holder(peer);
   refusals_.erase(peer);
   for (auto& [by, entry] : refusals_) entry.outdated = !entry.removed && !entry.duplicate;
+}
+
+void PeerRejections::add_holder(MemberId peer) {
+  PeerRefusal& last = holders_[peer];
+  if (last.data == PeerData::kUnknown) last = {.data = PeerData::kCluster};
 }
 
 void PeerRejections::expire(const std::vector<MemberId>& members, bool has_link, Micros now) {

@@ -4,6 +4,11 @@
 // never part of its cluster is rejected by any refusal. An established member is rejected only by a
 // majority of its own cluster, so a misconfigured node cannot stop it. One member's report of a
 // removal or of a second process is enough.
+//
+// It also remembers the holders: the peers that have the data of a cluster, or that have refused
+// this node without saying whether they do, as in a failed TLS handshake.
+//
+// Invariant: a peer stays a holder until it says itself that it is empty.
 #pragma once
 
 #include <cstddef>
@@ -22,7 +27,9 @@ class PeerRejections {
   static constexpr Micros kRepeatedWithin = 2 * kSecond;
 
   void refused(MemberId by, bool same_cluster, PeerRefusal refusal, Micros now);
-  void connected(MemberId peer);
+  void connected(MemberId peer, bool has_data = false);
+  // The peer has shown its data in another way than by a link or a refusal.
+  void add_holder(MemberId peer);
   // Drops the refusals of former members. If the node has a link, a report of a second process
   // expires, because the member that made it may be gone.
   void expire(const std::vector<MemberId>& members, bool has_link, Micros now);
@@ -37,6 +44,9 @@ class PeerRejections {
   bool in_other_cluster(MemberId peer) const;
   // The reason, for a node without links. `members` includes this node.
   std::optional<std::string> rejection(bool established, std::size_t members) const;
+  // The last refusal of each holder. Its text is empty if the holder has not refused this node, and
+  // its `data` is kUnknown if the holder may be empty.
+  const std::map<MemberId, PeerRefusal>& holders() const { return holders_; }
 
  private:
   struct Entry {
@@ -46,6 +56,7 @@ class PeerRejections {
     bool outdated = false;  // another peer has accepted this node since
   };
   std::map<MemberId, Entry> refusals_;
+  std::map<MemberId, PeerRefusal> holders_;
 };
 
 }  // namespace capstan::node

@@ -39,7 +39,8 @@ LifecycleOptions lifecycle_options(const EngineConfig& engine, Mode mode,
           .accepted = config.accepted,
           .removed = config.removed,
           .id_from_flags = config.id_from_flags,
-          .has_notices = bool(config.save)};
+          .has_notices = bool(config.save),
+          .holder = config.holder};
 }
 
 // A directory with data and without a record comes from an older release or from a restore. Those

@@ -23,6 +23,7 @@ struct LifecycleConfig {
   // Returns when the record is durable.
   std::function<Status(ByteView record)> save = {};
   bool accepted = false, removed = false, id_from_flags = false;  // see LifecycleOptions
+  MemberId holder = {};
 };
 
 class LifecycleDriver {

@@ -103,6 +103,7 @@ class Machine {
   void peer_refused(MemberId peer, bool same_cluster, PeerRefusal reason) {
     lifecycle_->lifecycle().refused(peer, same_cluster, std::move(reason), now().monotonic);
   }
+  void set_network(NetworkFacts network) { lifecycle_->lifecycle().set_network(network); }
   void peer_connected(const PeerGreeting& peer);
   // For a driver without handshakes.
   void peer_connected(MemberId peer) { peer_connected(PeerGreeting{peer}); }

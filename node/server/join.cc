@@ -8,6 +8,7 @@
 #include "core/storage/base_walk.h"
 #include "core/util/trace.h"
 #include "net/http/json_api.h"
+#include "net/io/host_addresses.h"
 #include "net/peer/peer_ask.h"
 #include "net/peer/peer_wait.h"
 #include "node/admin/api_client.h"
@@ -19,7 +20,10 @@ namespace {
 
 constexpr Micros kPatience = 10 * kSecond;
 constexpr Micros kAskPatience = 2 * kSecond;
-constexpr Micros kRejoinPatience = 500 * kMillisecond;
+// A lookup or a redial interval, and then a TCP handshake, at a round trip of 300 ms.
+constexpr Micros kRemoteConnectPatience = 800 * kMillisecond;
+constexpr Micros kLocalDiallerPatience = kRedialInterval * 9 / 4;
+constexpr Micros kRejoinPatience = 3 * kSecond;  // once TCP is connected
 constexpr std::string_view kFormOne =
     " To create a new cluster instead, list all members, including this node.";
 
@@ -48,7 +52,7 @@ std::expected<net::WhoIsThere, std::string> ask(net::Loop& loop, const ServeConf
   };
   net::PeerAsk ask(loop, who, config.name, std::move(at),
                    question.retries ? kPatience : kRejoinPatience, done, std::move(rows));
-  if (!question.retries) ask.ask_only_once();
+  if (!question.retries) ask.ask_only_once(kRemoteConnectPatience);
   loop.run();
   return answer;
 }
@@ -66,12 +70,17 @@ StartAnswer ask_peer_ports(net::Loop& loop, const ServeConfig& config,
                            const StartQuestion& question) {
   const auto answer = ask(loop, config, question, addresses_of(question.members, config));
   if (!answer) return std::unexpected(answer.error());
-  return ClusterAnswer{answer->cluster, members_of(*answer), answer->founded_in};
+  return ClusterAnswer{answer->cluster, members_of(*answer), answer->founded_in, false,
+                       answer->responder};
 }
 
 StartAnswer await_dialler(net::Loop& loop, const ServeConfig& config) {
   const net::PeerOptions options = peer_connection_options(config);
-  const auto hello = net::wait_for_dialler(loop, options, kRedialInterval * 9 / 4);
+  const bool is_local = std::ranges::all_of(config.listen_peer, [](const Url& url) {
+    return socket_path(url.host) || net::is_loopback_host(url.host);
+  });
+  const auto hello = net::wait_for_dialler(
+      loop, options, {is_local ? kLocalDiallerPatience : kRemoteConnectPatience, kRejoinPatience});
   const std::optional<PeerUrls> at = hello ? net::announced_urls(*hello) : std::nullopt;
   if (!at) return std::unexpected("no member has dialled this node");
   return ClusterAnswer{hello->cluster, {{hello->self, hello->name, *at, {}}}, hello->mode};
@@ -177,8 +186,9 @@ StartAnswer ask_client_ports(const ServeConfig& config, const StartQuestion& que
       if (!members) {
         const bool has_reply = answer.failure == ApiAnswer::Failure::kNone;
         why = to_text(at) + ": " + (has_reply ? reply.detail : answer.why);
+        if (answer.failure == ApiAnswer::Failure::kNobody) why = answer.why;  // has the address
         if (logged.insert(address).second) {
-          trace(Level::kWarn, "join_failed", "cannot join through " + why);
+          trace(Level::kWarn, "join_failed", "cannot join through an address in --join: " + why);
         }
       } else if (!question.cluster || reply.header.cluster == question.cluster) {
         return ClusterAnswer{reply.header.cluster, *std::move(members), reply.mode,
@@ -188,7 +198,7 @@ StartAnswer ask_client_ports(const ServeConfig& config, const StartQuestion& que
     std::this_thread::sleep_for(std::chrono::milliseconds(200));  // then anew
   } while (net::Loop::clock().monotonic < until);
   return std::unexpected("cannot join through any address in --join: " + why +
-                         std::string(kFormOne));
+                         (why.ends_with('.') ? "" : ".") + std::string(kFormOne));
 }
 
 }  // namespace

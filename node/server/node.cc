@@ -74,6 +74,7 @@ struct Node::Parts final : net::TurnUser, net::AdminHandler {
   void begin_turn(Now now) override;
   void end_turn() override;
   void follow_members();
+  void follow_network();
   void maintain_stores();
   void store_cluster_version(ClusterVersion version);
   void store_default_switch();
@@ -117,6 +118,7 @@ struct Node::Parts final : net::TurnUser, net::AdminHandler {
   net::Timer ticks{loop}, maintenance{loop}, wanted_turn{loop};
   ExitHandler on_exit;
   Now started;
+  NetworkFacts network;
   std::size_t clients_max = 0;
   VersionRecorder version_recorder;
   Micros next_switch_store = 0;  // monotonic
@@ -283,6 +285,7 @@ Status Node::Parts::open_ports() {
   // before the door: a turn of the machine ends before the door writes its answers
   loop.add_turn_user(*this);
   ticks.every(kTick, [this] {
+    follow_network();
     machine->tick();
     monitor->tick();
   });
@@ -440,6 +443,20 @@ void Node::Parts::follow_members() {
   if (!members.update(*machine, *peers.transport(), loop.now().monotonic)) return;
   limit_clients();
   peers.update_links();
+}
+
+void Node::Parts::follow_network() {
+  using Leads = net::OwnAddress::Leads;
+  const net::PeerTransport& links = *peers.transport();
+  network.has_open_handshake =
+      !machine->lifecycle().record().founding && links.has_open_handshake();
+  // The address stays taken while the other node is down.
+  const Leads leads = links.own_address().leads;
+  if (leads == Leads::kHere || leads == Leads::kOtherNode) {
+    network.address_is_taken =
+        leads == Leads::kOtherNode && config.has_join_list && config.members.size() == 1;
+  }
+  machine->set_network(network);
 }
 
 void Node::Parts::heal_report(std::string token, Epoch keyspace, net::OtherAnswer answer) {

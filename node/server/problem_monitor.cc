@@ -47,14 +47,6 @@ std::vector<std::string> lost_majority(const Machine& machine, const std::vector
   return names;
 }
 
-bool awaits_member_list(const ServeConfig& config, const Machine& machine) {
-  if (!config.joins || machine.cp_engine() == nullptr) return false;
-  const cp::Raft& raft = machine.cp_engine()->raft();
-  return raft.leader() && raft.commit() && !raft.config_index() &&
-         !raft.config().is_member(config.self) &&
-         config.self == member_id(config.token, config.name);
-}
-
 std::string with_cause(std::string symptom, const std::string& cause) {
   if (!symptom.empty()) symptom += symptom.ends_with('.') ? " " : ". ";
   return symptom + "Cause: " + cause;
@@ -83,7 +75,6 @@ void ProblemMonitor::observe(const ServeConfig& config, const Machine& machine,
                     .lost_majority = lost_majority(machine, catalog->members()),
                     .has_lost_log = machine.log() != nullptr &&
                                     machine.log()->raft().standing() == cp::Standing::kImpaired,
-                    .awaits_member_list = awaits_member_list(config, machine),
                     .certificates = certificates_,
                     .wall = now.wall};
   for (const Member& member : catalog->members()) {

@@ -175,8 +175,7 @@ Status found_restored_cluster(FileSystem& files, const std::string& path, DataDi
                               ClusterVersion version) {
   data.identity.cluster_version = version;
   if (Status stored = store_identity(*data.root, data.identity); !stored) return stored;
-  LifecycleRecord record{Founding::restored(data.identity.cluster)};
-  record.founding->complete = version > ClusterVersion::k1;
+  const LifecycleRecord record{Founding::restored(data.identity.cluster)};
   return open_state_file(path, kLifecycleFile, data.identity.node, files)
       .save(encode_lifecycle(record));
 }

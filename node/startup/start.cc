@@ -113,7 +113,11 @@ MachineConfig machine_config(FileSystem& files, const StartPlan& plan, const Ide
   with.engine.name = config.name;
   with.engine.node = identity.node;
   with.engine.incarnation = identity.incarnation;
-  with.engine.joins = config.joins;
+  // No Raft entry adds an initial member, so it must not wait for one. Raft forms only with all
+  // members, so the node still cannot found a cluster beside the one that it has asked.
+  const bool is_initial_voter =
+      config.mode == Mode::kCp && config.members.size() > 1 && lists_initial_members(config);
+  with.engine.joins = config.joins && !is_initial_voter;
   std::vector<std::string> names;
   for (const ConfiguredMember& member : config.members) {
     with.engine.members.push_back(
@@ -135,7 +139,8 @@ MachineConfig machine_config(FileSystem& files, const StartPlan& plan, const Ide
                     .save = std::move(record.save),
                     .accepted = config.mode == Mode::kAp && plan.bootstrap.accepted,
                     .removed = plan.bootstrap.removed,
-                    .id_from_flags = identity.cluster == cluster_id(config.token, names)};
+                    .id_from_flags = identity.cluster == cluster_id(config.token, names),
+                    .holder = plan.holder};
   return with;
 }
 

@@ -133,8 +133,12 @@ class StartPlanner {
   Stop rejoin_if_listed() {
     const StartAnswer* answer = answer_to(kPeers);
     if (answer == nullptr) return ask_peers(false);
-    if (!*answer || join_obstacle(config_, **answer)) return {};
+    if (!*answer) return {};
     const ClusterAnswer& cluster = **answer;
+    for (const ConfiguredMember& member : other_members(config_)) {
+      if (member.name == cluster.responder) plan_.holder = member.id;
+    }
+    if (join_obstacle(config_, cluster)) return {};
     const ConfiguredMember* self = own_entry_in(cluster);
     if (self == nullptr || (self->name != config_.name && !self->name.empty())) return {};
     config_.mode = cluster.mode;
@@ -281,6 +285,14 @@ StartDecision plan_start(const NodeFiles& found, const ServeConfig& flags,
   const auto* question = std::get_if<StartQuestion>(&decision);
   CAPSTAN_ASSERT(question == nullptr || !answers.contains(question->kind));  // P4
   return decision;
+}
+
+bool lists_initial_members(const ServeConfig& config) {
+  const auto has_initial_id = [&](const ConfiguredMember& member) {
+    return member.id == member_id(config.token, member.name);
+  };
+  return config.cluster == initial_cluster_id(config) &&
+         std::ranges::all_of(config.members, has_initial_id);
 }
 
 bool is_own_address(const ServeConfig& config, const PeerUrls& peer) {

@@ -14,7 +14,8 @@
 // Invariants:
 //   P1  As in etcd, the member list, the token and the cluster state apply only to the first start.
 //       Later lists only supply additional addresses to dial.
-//   P2  An empty node that was told to join never gets a plan that lets it found.
+//   P2  An empty node that was told to join never gets a plan that lets it found without the
+//       members that have answered it.
 //   P3  A node asks to be added only after its name, mode and kind have been checked.
 //   P4  No kind of question is asked twice.
 #pragma once
@@ -51,6 +52,7 @@ struct ClusterAnswer {
   std::vector<ConfiguredMember> members;
   Mode mode = Mode::kCp;      // the founding mode; from a client port, that of the default keyspace
   bool has_switched = false;  // from a client port
+  std::string responder = {};  // from a peer port: the name of the member that has answered
 };
 // The error says why there is no answer.
 using StartAnswer = std::expected<ClusterAnswer, std::string>;
@@ -65,6 +67,7 @@ struct StartPlan {
   bool bootstrap_is_stored = false;
   // False if the directory has data but no record, and the flags differ from its first start.
   bool knows_first_members = true;
+  MemberId holder = {};  // a listed member that has answered this empty node for a cluster
 
   struct LogLine {
     Level level;
@@ -82,6 +85,8 @@ using StartDecision = std::variant<StartPlan, StartRefusal, StartQuestion, ModeC
 StartDecision plan_start(const NodeFiles& found, const ServeConfig& flags,
                          const StartAnswers& answers);
 
+// Whether `config.members` are exactly those that the cluster had at its first start.
+bool lists_initial_members(const ServeConfig& config);
 bool is_own_address(const ServeConfig& config, const PeerUrls& peer);
 std::vector<ConfiguredMember> other_members(const ServeConfig& config);
 

@@ -77,17 +77,6 @@ def endpoints_of_two_clusters_are_reported(mode, kind):
         assert "different clusters" in reply["warnings"][0], reply
 
 
-@case
-def the_suggested_command_completes_the_join_of_an_initial_member():
-    with Network("cp") as network:
-        n1, n2, n3 = network.found()
-        n3.wipe()
-        n3.start(listen=n3.ip, join=n2.ip)
-        text = expect_everywhere(n3, "is an initial member", "join_incomplete", request=None)
-        wait_until(lambda: n1.capstan(re.search(r"Run capstan (.*)\.", text)[1]))
-        network.wait_healthy(n1, n2, n3)
-
-
 RAFT_LOGS = {
     "cp": ("cp", None),
     "switched": ("cp", "switch-mode --default --mode=ap"),

@@ -1,6 +1,7 @@
 """The procedures of the guides work on separate hosts, also with TLS and authentication."""
 
 import re
+import sys
 
 from cluster import MODES, case, main, wait_until
 from hosts import CONFIG, DATA, ROOT, Network, wait_for_text
@@ -131,6 +132,43 @@ def restore_a_backup(_, *hosts):
     return hosts
 
 
+def rebuild_a_restored_member(network, *hosts):
+    n1, n2, n3 = restore_a_backup(network, *hosts)
+    network.wait_healthy(*hosts)
+    n3.wipe()
+    n3.start(join="n2", listen="n3", user="root:sesame")
+    return n1, n2, n3
+
+
+def add_a_member_in_two_steps(network, n1, n2, n3):
+    n1.capstan("members add n4:2380")
+    network[4].start(name="n4", listen="n4", join="n1", user="root:sesame")
+    return n1, n2, n3, network[4]
+
+
+def move_all_members(network, *hosts):
+    moved = [network[number] for number in (6, 7, 8)]
+    for host in hosts:
+        host.stop()
+        host.power_off()
+    for host, new in zip(hosts, moved):
+        new.sh(f"mv ../{host}/var .")
+        new.start(host.settings, join="n1=n6,n2=n7,n3=n8")
+    return moved
+
+
+def upgrade_in_turn(_, *hosts):
+    """The script runs on n1. A named pipe for each host stands in for ssh."""
+    for host in hosts:
+        host.sh("mkfifo order done; "
+                "(cat order; systemctl restart capstan; echo >done) >/dev/null 2>&1 &")
+    hosts[0].sh(f"{sys.executable} {ROOT}/deploy/rolling-upgrade --cacert=/etc/capstan/ca.pem "
+                "--endpoints=https://n1,https://n2,https://n3 "
+                "--restart='echo >../$NODE_HOST/order && cat ../$NODE_HOST/done'")
+    assert all(host.log().count("ready: ") == 2 for host in hosts)
+    return hosts
+
+
 def recover_from_one_directory(network, n1, n2, n3):
     n2.wipe()
     n3.wipe()
@@ -147,7 +185,8 @@ def recover_from_one_directory(network, n1, n2, n3):
 
 
 @case(MODES, [replace_a_disk, replace_a_dead_node, replace_a_live_node, move_a_member,
-              rotate_the_ca, restore_a_backup, recover_from_one_directory],
+              rotate_the_ca, restore_a_backup, rebuild_a_restored_member, add_a_member_in_two_steps,
+              move_all_members, upgrade_in_turn, recover_from_one_directory],
       sample=lambda mode, procedure: mode == "cp" and procedure is recover_from_one_directory)
 def a_secure_cluster_keeps_its_data(mode, procedure):
     with Network(mode) as network:

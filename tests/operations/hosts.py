@@ -128,12 +128,15 @@ class Host:
                  for name, address in names]
         self.write("hosts", "127.0.0.1 localhost\n" + "".join(lines))
 
-    def start(self, changes=None, **more):
-        """Starts the service with its earlier settings and these changes. None omits a setting."""
+    def configure(self, changes=None, **more):
+        """Writes the earlier settings and these changes. None omits a setting."""
         self.settings = ({"mode": self.network.mode, "name": self.name, "data-dir": DATA}
                          | self.network.settings | self.settings | (changes or {}) | more)
         self.write(CONFIG, "".join(f"{key} = {json.dumps(value)}\n"
                                    for key, value in self.settings.items() if value is not None))
+
+    def start(self, changes=None, **more):
+        self.configure(changes, **more)
         self.sh("systemctl enable --now capstan")
 
     def running(self):

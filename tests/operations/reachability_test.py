@@ -1,10 +1,11 @@
 """On separate hosts, nodes and clients connect wherever they can."""
 
 import json
+import re
 import sys
 
 from cluster import MODES, assert_equal, case, happens_within, main, wait_until
-from hosts import DATA, Network, wait_for_text
+from hosts import DATA, TLS, Network, wait_for_text
 
 OWN_ENTRY_MISTAKES = {
     "no_name": {"name": None, "listen": "10.0.0.4", "join": "10.0.0.2"},
@@ -37,17 +38,113 @@ def a_join_never_founds_a_second_cluster(mode, how):
         network.wait_healthy(n1, n2, n4)
 
 
+@case(["n4", "elsewhere"], sample=lambda name: name == "n4")
+def a_join_with_its_own_certificate_never_founds(certified_name):
+    with Network("cp") as network:
+        network.enable_tls()
+        network.found(2)
+        n4 = network[4]
+        n4.sh("openssl req -x509 -key /etc/capstan/node.key -subj /CN=n4 -CA ../ca.pem -CAkey "
+              f"../ca.key -addext subjectAltName=DNS:{certified_name} -out /etc/capstan/node.pem")
+        for _ in range(2):  # the second time, n2 has looked the name up
+            n4.write("journal", "")
+            n4.start(name=None, listen="n4", join="n2")
+            wait_for_text(n4.log, "another node answers there")
+            n4.sh(f"! test -e {DATA}")
+
+
+@case(MODES, ["stopped", "powered_off"], sample=lambda *values: values == ("ap", "stopped"))
+def a_join_of_a_dead_neighbour_never_founds(mode, state):
+    with Network(mode) as network:
+        n2, n4 = network[2], network[4]
+        if state == "powered_off":
+            n2.power_off()
+        for mistake in ("no_name", "sample_name", "wildcard", "loopback"):
+            n4.write("journal", "")
+            n4.start(OWN_ENTRY_MISTAKES[mistake])
+            wait_for_text(n4.log, "does not lead to it.*--name.*--advertise")
+            n4.sh(f"! test -e {DATA}")
+
+
+TRANSLATED = {
+    "behind_a_router": {"join": "10.0.1.7"},
+    "hairpin": {"join": "10.0.0.8"},
+    "named": {"join": "n1=10.0.0.7"},
+    "advertised": {"join": "10.0.0.7", "advertise": "10.0.0.7"},
+    "own_address": {"join": "10.0.0.1"},
+}
+
+
+@case(TRANSLATED, sample=lambda kind: kind == "hairpin")
+def a_single_node_founds_at_its_address_in_join(kind):
+    with Network("cp") as network:
+        n1 = network[1]
+        n1.sh(f"iptables -t nat -A OUTPUT -p tcp -d 10.0.0.8 --dport 2379 -j DNAT --to {n1.ip}")
+        n1.start(TRANSLATED[kind], listen="0.0.0.0")
+        n1.wait_ready()
+        n1.capstan("put k v")
+
+
 @case(MODES, sample=lambda _: False)
-def a_node_that_founded_beside_a_dead_cluster_turns_unready(mode):
+def a_node_that_founded_beside_a_dead_cluster_stops_writing(mode):
     with Network(mode) as network:
         n1, n4 = *network.found(1), network[4]
         n1.power_off()
-        n4.start(name=None, listen=n4.ip, join=n1.ip)
+        n4.start(n1.settings, listen=n4.ip)
         wait_for_text(n4.log, "cannot reach itself")
         n1.power_on()
-        for read in (n4.log, n4.status, lambda: n4.http("/readyz")):
+        for read in (n4.log, n4.status, lambda: n4.http("/readyz"),
+                     lambda: n4.capstan("put k v", check=False)):
             wait_for_text(read, "another node answers there")
         assert n1.ready()
+        n1.stop()
+        assert not happens_within(4, n4.ready)
+
+
+@case(["other_ca", "plaintext", "slow"], sample=lambda obstacle: obstacle == "other_ca")
+def an_empty_majority_waits_for_a_member_behind_tls(obstacle):
+    with Network("ap", {"election-timeout": 2000}) as network:
+        network.enable_tls()
+        n1, *emptied = hosts = network.found()
+        n1.capstan("put k v")
+        for host in emptied:
+            host.wipe()
+            host.write("journal", "")
+        if obstacle == "slow":
+            n1.delay(0.15)
+        elif obstacle == "other_ca":
+            network.issue(hosts=emptied)
+        for host in emptied:
+            host.start(dict.fromkeys(TLS) if obstacle == "plaintext" else {})
+        if obstacle != "slow":
+            wait_for_text(lambda: emptied[0].http("/readyz"), "(waits for n1|n1 expects).* TLS")
+            assert not happens_within(4, lambda: any(host.ready() for host in emptied))
+            network.issue()
+            for host in emptied:
+                host.stop()
+                host.start(TLS)
+        network.wait_healthy(*hosts)
+        for host in emptied:
+            assert not re.search("(?s)state=serving.*state=rebuilding", host.log())
+            assert_equal(host.capstan("get k"), "v")
+
+
+@case(MODES, ["alone", "longer_list"], sample=lambda _, __: False)
+def an_empty_member_rejoins_at_a_round_trip_of_300_ms(mode, flags):
+    with Network(mode, {"election-timeout": 2000}) as network:
+        network.enable_tls()
+        n1, *_ = hosts = network.found(1)
+        n1.capstan("put k v")
+        for host in (network[2], network[3]):
+            host.start(listen=host.ip, join=n1.ip)
+            hosts.append(host)
+            network.wait_healthy(*hosts)
+        n1.wipe()
+        n1.delay(0.15)
+        n1.start({} if flags == "alone" else {"join": [host.ip for host in hosts]})
+        assert "rejoining" in wait_for_text(n1.log, "(?s)ready: .*ready: ")
+        network.wait_healthy(*hosts)
+        assert_equal(n1.capstan("get k"), "v")
 
 
 @case(MODES, ["hairpin", "no_hairpin"], sample=lambda *values: values == ("ap", "no_hairpin"))

@@ -45,6 +45,12 @@ def empty_nodes_do_not_found_beside_a_recovered_member(cluster, mode, differs):
     assert_wait_for(n1, [n2, n3])
     n1.stop()
     assert_wait_for(n1, [n2, n3])
+    if (mode == "ap") != (differs == "mode"):  # the empty nodes could found by majority
+        cluster.stop()
+        for node in (n2, n3):
+            node.start()
+        wait_until(lambda: "waits for n1" in " ".join(lifecycle(n2)["unready"]))
+        assert not happens_within(1, n2.ready)
     for node in (n2, n3):
         assert_equal(lifecycle(node)["founding_id"], "")
         node.wipe()
@@ -75,6 +81,25 @@ def member_that_starts_alone_by_mistake_does_not_stop_the_cluster(cluster):
     wait_until(lambda: "peer_mismatch" in n1.log(), "n3 to refuse n1")
     assert not happens_within(1, lambda: lifecycle(n1)["state"] == "rejected")
     assert_equal(n1.redis("SET", "k", "v"), "OK")
+
+
+@cluster_case(MODES, ["peer", "short_list", "existing"],
+              sample=lambda mode, flags: (mode, flags) == ("cp", "peer"))
+def empty_initial_member_rejoins_with_other_flags(cluster, mode, flags):
+    n1, n2, n3 = cluster.nodes
+    n1.redis("SET", "old", "v")
+    peers = ",".join(f"{node}=http://{node.peer_address}" for node in cluster.nodes)
+    n3.wipe()
+    n3.member_flags = {
+        "peer": [f"--join={n2.address}"],
+        "short_list": [f"--join=n2={n2.address},n3={n3.address}"],
+        "existing": [f"--initial-cluster={peers}", "--initial-cluster-state=existing"]}[flags]
+    cluster.start(n3)
+    for node in (n1, n3):
+        node.stop()
+    cluster.start(n3)
+    wait_until(lambda: n3.redis("SET", "new", "v"), "a write that needs the vote of n3")
+    assert_equal(n3.redis("GET", "old"), "v")
 
 
 @cluster_case(MODES, size=1)

@@ -269,6 +269,8 @@ TEST_CASE("cluster mutants: no second cluster runs beside a listed member with d
                          [] { return empty_pair_meets_lone_member(true); });
   check_scenario_catches(node::mutants::awaited_member_not_shared,
                          [] { return empty_pair_meets_lone_member(false); });
+  check_scenario_catches(node::mutants::awaited_member_forgotten,
+                         [] { return empty_pair_meets_lone_member(true, true); });
   check_scenario_catches(node::mutants::restored_cluster_ignored,
                          [] { return lone_founder_meets_restored_cluster(Mode::kCp); });
 }

@@ -139,6 +139,64 @@ TEST_CASE("lifecycle mutants: a refusal by a member with data prevents a foundin
   check_caught(mutants::awaited_member_not_shared, pair_waits_for_refusing_member);
 }
 
+// Whether n2 and an empty n3 wait for n1, and found a cluster when n1 turns out to be empty.
+bool waits_for_n1(LifecycleCluster& cluster, LifecycleNode& n2) {
+  LifecycleNode& n3 = cluster.add_empty(3);
+  n3.lifecycle.set_network({.has_open_handshake = true});
+  cluster.link(n2, n3);
+  cluster.run(2 * kSecond);
+  const bool has_waited = !n2.ready() && !n3.ready();
+  cluster.link(cluster.add_empty(1), n2);
+  cluster.run(kSecond);
+  return has_waited && n2.ready() && n2.lifecycle.record().holders.empty();
+}
+
+TEST_CASE("lifecycle mutants: every sign of a listed member delays a founding") {
+  check_caught(mutants::failed_handshake_ignored, [](LifecycleCluster& cluster) {
+    LifecycleNode& n2 = cluster.add_empty(2);
+    n2.lifecycle.refused({1}, false, {.text = "TLS handshake failed"}, cluster.now);
+    return waits_for_n1(cluster, n2);
+  });
+  check_caught(mutants::slow_handshake_ignored, [](LifecycleCluster& cluster) {
+    LifecycleNode& n2 = cluster.add_empty(2);
+    n2.lifecycle.set_network({.has_open_handshake = true});
+    return waits_for_n1(cluster, n2);
+  });
+  check_caught(mutants::greeting_ignored, [](LifecycleCluster& cluster) {
+    LifecycleNode& n2 = cluster.add_empty(2);
+    n2.lifecycle.admit(cluster.add_filled(1).greeting(), nullptr, cluster.now);
+    return waits_for_n1(cluster, n2);
+  });
+  check_caught(mutants::awaited_member_forgotten, [](LifecycleCluster& cluster) {
+    Lifecycle& before = cluster.add_empty(2).lifecycle;
+    before.refused({1}, false, {.text = "no", .data = PeerData::kCluster}, cluster.now);
+    cluster.run(kTick);
+    const auto stored = decode_lifecycle_record(encode_lifecycle(before.record()));
+    return stored && waits_for_n1(cluster, cluster.add(2, *stored));
+  });
+}
+
+TEST_CASE("lifecycle mutants: a single node refuses writes if its address is another node's") {
+  check_caught(mutants::taken_address_ignored, [](LifecycleCluster& cluster) {
+    LifecycleNode& n1 = cluster.add_empty(1, 1);
+    n1.lifecycle.set_network({.address_is_taken = true});
+    cluster.run(kSecond);
+    return !n1.ready() && n1.lifecycle.refusal();
+  });
+}
+
+TEST_CASE("lifecycle mutants: a refused restored member is ready only when a peer accepts it") {
+  check_caught(mutants::lone_restore_ready, [](LifecycleCluster& cluster) {
+    LifecycleNode& n3 = cluster.add(3, {Founding::restored({7})});
+    n3.lifecycle.refused({1}, false, {.text = "no", .data = PeerData::kRestored}, cluster.now);
+    cluster.run(5 * kSecond);
+    const bool was_ready = n3.ready();
+    cluster.link(cluster.add(2, {Founding::restored({7})}), n3);
+    cluster.run(5 * kSecond);
+    return !was_ready && n3.ready();
+  });
+}
+
 TEST_CASE("lifecycle mutants: a restored cluster stops its wiped member, but not its successor") {
   check_caught(mutants::restored_cluster_ignored, [](LifecycleCluster& cluster) {
     PeerGreeting n2 = cluster.add(2, {Founding::restored({7})}).greeting();

@@ -123,6 +123,7 @@ node::StartAnswer SimNode::ask_cluster(const node::StartQuestion& question,
       continue;
     }
     node::ClusterAnswer answer{peer.identity_.cluster, {}, peer.identity_.mode};
+    answer.responder = peer.name();
     for (const Member& member : peer.machine()->members()) {
       const std::optional<PeerUrls> at = peer_urls_of(member.peer);
       if (at) answer.members.push_back({member.id, member.name, *at, {}, member.witness});
@@ -265,7 +266,8 @@ void SimNode::set_up_versions(node::MachineConfig& config, const Identity& ident
       }
       // The founders of an AP cluster do not wait for a member that they have never reached.
       const auto& founding = machine()->lifecycle().record().founding;
-      if (founding && !founding->complete && founding->id != 0 && !links_.contains(index)) continue;
+      const bool is_new = founding && founding->id != 0 && !founding->is_restored();
+      if (is_new && !founding->complete && !links_.contains(index)) continue;
       world_.fail("every member supports the cluster version", name() + " ignored " + member.name);
     }
     store_version();

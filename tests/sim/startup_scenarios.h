@@ -9,7 +9,7 @@
 namespace capstan::sim {
 
 // n1 runs alone. The empty nodes n2 and n3 list all three.
-inline std::string empty_pair_meets_lone_member(bool both_reach_it) {
+inline std::string empty_pair_meets_lone_member(bool both_reach_it, bool restarts = false) {
   Counters counters;
   Options options;
   options.mode = Mode::kAp;
@@ -24,6 +24,11 @@ inline std::string empty_pair_meets_lone_member(bool both_reach_it) {
   }
   cluster.node(1).start();
   cluster.node(2).start();
+  if (restarts) {  // and n1 stays down
+    cluster.within(kSecond, [] { return false; });
+    for (const int number : {0, 1, 2}) cluster.node(number).crash(true);
+    for (const int number : {1, 2}) cluster.node(number).start();
+  }
   const bool founds = cluster.within(5 * kSecond, [&] {
     return cluster.node(1).machine()->lifecycle().record().founding ||
            cluster.node(2).machine()->lifecycle().record().founding;

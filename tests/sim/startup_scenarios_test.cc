@@ -5,7 +5,11 @@
 namespace capstan::sim {
 
 TEST_CASE("start-up: empty nodes found no cluster beside a listed member with data") {
-  for (const bool both : {false, true}) CHECK(empty_pair_meets_lone_member(both) == "");
+  for (const bool both : {false, true}) {
+    for (const bool restarts : {false, true}) {
+      CHECK(empty_pair_meets_lone_member(both, restarts) == "");
+    }
+  }
 }
 
 TEST_CASE("start-up: a member of a restored cluster stops if it has founded alone") {

@@ -158,7 +158,8 @@ TEST_CASE("serve: every contradiction a node can see by itself gets its sentence
        "unique."},
       {{"--join=a=h1,a=h2"}, "--join names a twice; member names must be unique."},
       {{"--name=n4", "--join=h1,h2,h3"},
-       "--name=n4 is not in --join, which lists n1, n2, n3; add n4=HOST:PORT on every node."},
+       "--name=n4 is not in --join, which lists n1, n2, n3; add n4=HOST:PORT on every node. To "
+       "join an existing cluster, specify this host's address in --listen."},
       {{"--name=zz", "--listen=h1", "--join=h1,h2,h3"},
        "--join gives h1:2379 the name n1, not zz; write zz=h1:2379 in --join on every node."},
       {{"--name=n2", "--listen=h1", "--join=h1,h2,h3"},
@@ -168,7 +169,7 @@ TEST_CASE("serve: every contradiction a node can see by itself gets its sentence
        "--name. To join an existing cluster, specify a new --name."},
       {{"--listen=0.0.0.0", "--name=n4", "--join=h1,h2,h3"},
        "--listen=0.0.0.0:2379 is a wildcard address. To join a cluster, specify an address that "
-       "the other members can reach."},
+       "the other members can reach. If this node is an initial member, correct --name or --join."},
       {{"--initial-cluster-state=existing"},
        "--initial-cluster-state=existing requires --initial-cluster, listing the current members "
        "and this node."},

@@ -171,7 +171,8 @@ TEST_CASE_FIXTURE(LifecycleCluster, "lifecycle: a second process is refused if t
 
 TEST_CASE("lifecycle: the data of a refusing member prevents a founding, whatever the cause") {
   for (std::uint8_t cause = 0; cause <= 7; ++cause) {
-    for (const PeerData data : {PeerData::kNone, PeerData::kCluster, PeerData::kRestored}) {
+    for (const PeerData data :
+         {PeerData::kUnknown, PeerData::kNone, PeerData::kCluster, PeerData::kRestored}) {
       for (const bool links_first : {false, true}) {
         LifecycleCluster cluster;
         LifecycleNode &n2 = cluster.add_empty(2), &n3 = cluster.add_empty(3);
@@ -197,7 +198,7 @@ TEST_CASE_FIXTURE(LifecycleCluster,
   link(n2, n3);
   run(5 * kSecond);
   CHECK((!n2.ready() && !n3.ready()));
-  CHECK(n3.status().unready.at(0).contains("which has the data of a cluster"));
+  CHECK(n3.status().unready.at(0).contains("which may have the data of a cluster"));
 }
 
 TEST_CASE_FIXTURE(LifecycleCluster, "lifecycle: a removed CP member is told so and exits") {

@@ -52,4 +52,17 @@ TEST_CASE("peer rejections: a member outside the local list can name a duplicate
   CHECK(!rejections.duplicate());
 }
 
+TEST_CASE("peer rejections: a peer stays a holder until it says that it is empty") {
+  PeerRejections rejections;
+  rejections.refused({2}, false, {.text = "TLS handshake failed"}, 0);
+  CHECK(rejections.holders().at({2}).data == PeerData::kUnknown);
+  rejections.add_holder({2});
+  rejections.refused({2}, false, {.text = "TLS handshake failed"}, 0);
+  rejections.connected({3});
+  rejections.expire({{1}, {2}, {3}}, true, 60 * kSecond);
+  CHECK(rejections.holders().at({2}).data == PeerData::kCluster);
+  rejections.refused({2}, false, {.text = "another token", .data = PeerData::kNone}, 0);
+  CHECK(rejections.holders().empty());
+}
+
 }  // namespace capstan::node

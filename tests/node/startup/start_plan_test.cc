@@ -117,6 +117,27 @@ TEST_CASE("start plan: a node with data keeps its identity, whatever the flags a
   });
 }
 
+TEST_CASE("start plan: a node that may found remembers the member that has answered it") {
+  for (const std::vector<ConfiguredMember>& members : {std::vector{kOther}, {kSelf, kOther}}) {
+    const StartAnswers answers{{kPeers, ClusterAnswer{kOfFlags, members, Mode::kAp, false, "n2"}}};
+    const auto plan = std::get<StartPlan>(plan_start({}, flags_of("list", Mode::kAp), answers));
+    CHECK((!plan.config.joins && plan.holder == kOther.id));
+  }
+}
+
+TEST_CASE("start plan: a list is initial only if it gives the IDs of the cluster and its members") {
+  ServeConfig initial = flags_of("existing", Mode::kCp);
+  for (ConfiguredMember& member : initial.members) member.id = member_id("", member.name);
+  initial.cluster = cluster_id("", {"n1", "n2"});
+  CHECK(lists_initial_members(initial));
+  ServeConfig restored = initial, shrunk = initial, replaced = initial;
+  restored.cluster = kRunning;
+  shrunk.members.pop_back();
+  replaced.members.front().id = {9};
+  for (const ServeConfig& config : {restored, shrunk, replaced})
+    CHECK(!lists_initial_members(config));
+}
+
 // Starts beside a cluster of the other mode, and opens the default keyspace.
 Result<DataDir> start_converted(FaultFileSystem& files, Mode mode) {
   const Mode founded_in = mode == Mode::kAp ? Mode::kCp : Mode::kAp;
