@@ -2,7 +2,7 @@
 
 #include <algorithm>
 #include <chrono>
-#include <set>
+#include <map>
 #include <thread>
 
 #include "core/storage/base_walk.h"
@@ -13,6 +13,7 @@
 #include "net/peer/peer_wait.h"
 #include "node/admin/api_client.h"
 #include "node/config/listener_config.h"
+#include "node/config/terminal.h"
 #include "node/server/probe_responder.h"
 
 namespace capstan::node {
@@ -172,22 +173,31 @@ ApiAnswer list_or_add(ApiClient& client, const Endpoint& at, const ServeConfig& 
 StartAnswer ask_client_ports(const ServeConfig& config, const StartQuestion& question,
                              const AuthenticateRequest& login) {
   ApiClient client(kAskPatience, config.client_tls);
-  std::set<HostPort> logged;
-  std::string why = "no response";
+  std::map<HostPort, std::string> failures;
   const Micros until = net::Loop::clock().monotonic + kPatience;
   do {
     for (const HostPort& address : config.join_through) {
       const Endpoint at{address, config.client_tls != nullptr};
       if (auto wrong = log_in_to_join(client, at, login)) return std::unexpected(*wrong);
-      const ApiAnswer answer = list_or_add(client, at, config, question);
+      ApiAnswer answer = list_or_add(client, at, config, question);
+      if (answer.reply.reason == Reason::kUserEmpty && !login.user.empty()) {
+        // The member answers, so it may only need more time to hash the password.
+        ApiClient patient(kPatience, config.client_tls);
+        if (auto wrong = log_in_to_join(patient, at, login)) return std::unexpected(*wrong);
+        answer = list_or_add(patient, at, config, question);
+        if (answer.reply.reason == Reason::kUserEmpty) {
+          answer.reply.detail = "the member has not completed the login of --user";
+        }
+      }
       const Reply& reply = answer.reply;
       if (auto denied = join_denied(reply, login)) return std::unexpected(*denied);
       auto members = members_of(answer);
       if (!members) {
         const bool has_reply = answer.failure == ApiAnswer::Failure::kNone;
-        why = to_text(at) + ": " + (has_reply ? reply.detail : answer.why);
+        std::string why = to_text(at) + ": " + (has_reply ? reply.detail : answer.why);
         if (answer.failure == ApiAnswer::Failure::kNobody) why = answer.why;  // has the address
-        if (logged.insert(address).second) {
+        if (why.ends_with('.')) why.pop_back();
+        if (failures.insert_or_assign(address, why).second) {
           trace(Level::kWarn, "join_failed", "cannot join through an address in --join: " + why);
         }
       } else if (!question.cluster || reply.header.cluster == question.cluster) {
@@ -197,8 +207,11 @@ StartAnswer ask_client_ports(const ServeConfig& config, const StartQuestion& que
     }
     std::this_thread::sleep_for(std::chrono::milliseconds(200));  // then anew
   } while (net::Loop::clock().monotonic < until);
-  return std::unexpected("cannot join through any address in --join: " + why +
-                         (why.ends_with('.') ? "" : ".") + std::string(kFormOne));
+  const std::string why =
+      failures.empty() ? "no response"
+                       : separated_by("; ", failures, [](const auto& each) { return each.second; });
+  return std::unexpected("cannot join through any address in --join: " + why + '.' +
+                         std::string(kFormOne));
 }
 
 }  // namespace

@@ -141,7 +141,7 @@ def rebuild_a_restored_member(network, *hosts):
 
 
 def add_a_member_in_two_steps(network, n1, n2, n3):
-    n1.capstan("members add n4:2380")
+    n1.capstan("members add n4:2380 --timeout=50s")
     network[4].start(name="n4", listen="n4", join="n1", user="root:sesame")
     return n1, n2, n3, network[4]
 
@@ -162,10 +162,13 @@ def upgrade_in_turn(_, *hosts):
     for host in hosts:
         host.sh("mkfifo order done; "
                 "(cat order; systemctl restart capstan; echo >done) >/dev/null 2>&1 &")
-    hosts[0].sh(f"{sys.executable} {ROOT}/deploy/rolling-upgrade --cacert=/etc/capstan/ca.pem "
+    hosts[0].sh(f"({sys.executable} {ROOT}/deploy/rolling-upgrade --cacert=/etc/capstan/ca.pem "
                 "--endpoints=https://n1,https://n2,https://n3 "
-                "--restart='echo >../$NODE_HOST/order && cat ../$NODE_HOST/done'")
-    assert all(host.log().count("ready: ") == 2 for host in hosts)
+                "--restart='echo >../$NODE_HOST/order && cat ../$NODE_HOST/done'; "
+                "echo exit $?) >output 2>&1 &")
+    for count in (1, 2, 3):
+        wait_until(lambda: sum(host.log().count("ready: ") == 2 for host in hosts) >= count)
+    wait_for_text(lambda: hosts[0].sh("cat output"), "exit 0$")
     return hosts
 
 

@@ -188,6 +188,8 @@ TEST_CASE("lifecycle mutants: a single node refuses writes if its address is ano
 TEST_CASE("lifecycle mutants: a refused restored member is ready only when a peer accepts it") {
   check_caught(mutants::lone_restore_ready, [](LifecycleCluster& cluster) {
     LifecycleNode& n3 = cluster.add(3, {Founding::restored({7})});
+    n3.members.grown = true;  // a restored node stores its member list
+    n3.lifecycle.set_members(n3.members);
     n3.lifecycle.refused({1}, false, {.text = "no", .data = PeerData::kRestored}, cluster.now);
     cluster.run(5 * kSecond);
     const bool was_ready = n3.ready();

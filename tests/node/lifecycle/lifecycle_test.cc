@@ -249,7 +249,11 @@ TEST_CASE("lifecycle formats: the greeting of release 0.3.0 is a prefix, and has
 TEST_CASE("lifecycle formats: a truncated value is rejected, and appended bytes are ignored") {
   const LifecycleRecord record{Founding::by({{3}, {1}}, 5), true, {{{1}, false}, {{4}, true}}, "x"};
   const std::string bytes = encode_lifecycle(record);
-  CHECK(decode_lifecycle_record(bytes + "later") == record);
+  CHECK(decode_lifecycle_record(bytes) == record);
+  LifecycleRecord longest = record;
+  longest.holders = {{7}, {8}};
+  CHECK(encode_lifecycle(longest).starts_with(bytes));  // all that release 0.3.0 reads
+  CHECK(decode_lifecycle_record(encode_lifecycle(longest) + "later") == longest);
   for (std::size_t size = 0; size < bytes.size(); ++size) {
     CHECK(!decode_lifecycle_record(bytes.substr(0, size)));
   }
