@@ -8,7 +8,6 @@
 #include <cerrno>
 #include <cstring>
 #include <fstream>
-#include <span>
 #include <sstream>
 #include <utility>
 
@@ -29,26 +28,6 @@ std::string default_interface() {
   return {};
 }
 
-std::span<const std::byte> ip_bytes(const sockaddr* address) {
-  if (address->sa_family == AF_INET) {
-    return std::as_bytes(std::span(&reinterpret_cast<const sockaddr_in*>(address)->sin_addr, 1));
-  }
-  return std::as_bytes(std::span(&reinterpret_cast<const sockaddr_in6*>(address)->sin6_addr, 1));
-}
-
-bool is_in_subnet(const sockaddr* address, const ifaddrs& interface) {
-  if (interface.ifa_addr == nullptr || interface.ifa_netmask == nullptr ||
-      interface.ifa_addr->sa_family != address->sa_family) {
-    return false;
-  }
-  const auto theirs = ip_bytes(address), ours = ip_bytes(interface.ifa_addr),
-             mask = ip_bytes(interface.ifa_netmask);
-  for (std::size_t i = 0; i < theirs.size(); ++i) {
-    if ((theirs[i] & mask[i]) != (ours[i] & mask[i])) return false;
-  }
-  return true;
-}
-
 }  // namespace
 
 bool is_loopback_host(const std::string& host) {
@@ -64,17 +43,6 @@ bool is_local_address(const sockaddr_storage& address) {
                      errno != EADDRNOTAVAIL;
   close(fd);
   return local;
-}
-
-bool is_neighbour_address(const sockaddr_storage& address) {
-  ifaddrs* all = nullptr;
-  if (is_local_address(address) || getifaddrs(&all) != 0) return false;
-  bool found = false;
-  for (const ifaddrs* each = all; each != nullptr && !found; each = each->ifa_next) {
-    found = is_in_subnet(reinterpret_cast<const sockaddr*>(&address), *each);
-  }
-  freeifaddrs(all);
-  return found;
 }
 
 std::optional<std::string> source_address_for(const sockaddr_storage& remote) {

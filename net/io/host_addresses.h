@@ -14,10 +14,6 @@ bool is_loopback_host(const std::string& host);
 // Whether a listener can bind the address.
 bool is_local_address(const sockaddr_storage& address);
 
-// Whether the address belongs to another host in a subnet of this one, so that no router lies
-// between them.
-bool is_neighbour_address(const sockaddr_storage& address);
-
 // The address from which this host would connect to `remote`; nullopt if it has no route.
 std::optional<std::string> source_address_for(const sockaddr_storage& remote);
 

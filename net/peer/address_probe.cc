@@ -2,10 +2,8 @@
 
 #include <random>
 #include <utility>
-#include <vector>
 
 #include "net/io/tls_refusal.h"
-#include "net/io/uv_loop.h"
 #include "net/peer/frame.h"
 
 namespace capstan::net {
@@ -47,27 +45,6 @@ void AddressProbe::finish(OwnAddress::Leads leads, std::string error) {
       stream_ && stream_->encrypted() && stream_->dial_stage() == DialStage::kConnected;
   stream_.reset();
   if (done_) std::exchange(done_, nullptr)({leads, std::move(error), completed_tls});
-}
-
-bool leads_to_listener(Loop& loop, const ListenAddress& at, const ListenAddress& listen) {
-  struct Receiver final : StreamEvents {
-    void on_bytes(ByteView bytes) override { probe->recognises(bytes); }
-    void on_close(CloseReason /*why*/, const std::string& /*text*/) override {}
-    std::unique_ptr<AddressProbe> probe;
-  } receiver;
-  std::vector<std::unique_ptr<TcpStream>> accepted;
-  const auto listener =
-      TcpListener::listen(loop, listen.host, listen.port, [&](std::unique_ptr<TcpStream> stream) {
-        accepted.emplace_back(std::move(stream))->set_events(receiver);
-      });
-  if (!listener) return false;
-  bool arrived = false;
-  receiver.probe = std::make_unique<AddressProbe>(loop, at, nullptr, [&](const OwnAddress& found) {
-    arrived = found.leads == OwnAddress::Leads::kHere;
-    loop.stop();
-  });
-  loop.run();
-  return arrived;
 }
 
 }  // namespace capstan::net

@@ -40,8 +40,4 @@ class AddressProbe final : StreamEvents {
   std::unique_ptr<TcpStream> stream_;
 };
 
-// Whether a connection to `at` arrives at `listen`, where nothing may be listening yet. It listens
-// there itself, and runs `loop` for at most 2 s.
-bool leads_to_listener(Loop& loop, const ListenAddress& at, const ListenAddress& listen);
-
 }  // namespace capstan::net

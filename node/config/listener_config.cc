@@ -266,9 +266,6 @@ Checked<void> short_form(const Parsed& parsed, ServeConfig& config) {
                  config.name + " at " + to_text(own) + "; correct one of them.");
   }
   config.has_join_list = parsed.has("join");
-  const bool names_itself = parsed.has("name") && parsed.text("join").contains('=');
-  config.assumes_own_entry = config.has_join_list && config.members.size() == 1 && !config.joins &&
-                             !advertised && !names_itself;
   config.usual_peer_tls = has_certificate(parsed, kPeerPort);
   config.listen_client = {{*listen, clients.tls}};
   config.listen_peer = {

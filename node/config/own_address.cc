@@ -39,17 +39,6 @@ bool another_node_answers(net::Loop& loop, const ServeConfig& config, const Host
          found.completed_tls;
 }
 
-// Silence proves nothing about an address behind a router, which may translate it only for other
-// hosts. The test uses the client port, because a single node needs no other port forwarded.
-bool belongs_to_another_host(net::Loop& loop, const HostPort& address, const HostPort& listener) {
-  const net::Resolved found = net::resolve_blocking(address.host);
-  const bool is_other_loopback = net::is_loopback_host(address.host) &&
-                                 net::is_loopback_host(listener.host) &&
-                                 normal(address) != normal(listener);
-  return (is_other_loopback || (found && net::is_neighbour_address(found->front()))) &&
-         !net::leads_to_listener(loop, probe_address(address), probe_address(listener));
-}
-
 std::optional<std::string> address_facing_members(const ServeConfig& config) {
   std::vector<HostPort> members = config.join_through;
   for (const ConfiguredMember& member : config.members) members.push_back(member.peer);
@@ -108,16 +97,6 @@ Status settle_own_address(net::Loop& loop, ServeConfig& config, bool is_first_st
     return fail(ErrorCode::kTemporary, "listen " + to_text(listener) + ": " + obstacle +
                                            ". Check that this host is " + config.name +
                                            " (--name) and has the address " + listener.host + ".");
-  }
-  if (is_first_start && config.assumes_own_entry && !binds_own &&
-      belongs_to_another_host(loop, for_clients, config.listen_client.front())) {
-    return fail(ErrorCode::kTemporary,
-                "this node would found a cluster as " + config.name + " at " +
-                    to_text(for_clients) +
-                    ", the only address in --join, but that address does not lead to it. To join a "
-                    "cluster there, start that cluster and specify a --name that no member has. If "
-                    "the address is this node's, specify --advertise=" +
-                    to_text(for_clients) + ".");
   }
   if (is_first_start && !config.join_through.empty() && net::is_loopback_host(own.host)) {
     if (const std::optional<std::string> address = address_facing_members(config)) {

@@ -57,8 +57,6 @@ struct ServeConfig {
   std::vector<HostPort> join_through;
   bool authenticates_peers = false;
   bool has_join_list = false;  // --join was given
-  // --join has one entry, and neither --advertise nor a name in that entry assigns it to this node.
-  bool assumes_own_entry = false;
   std::string list_text;  // n1=127.0.0.1:2380,... sorted: equal on nodes that agree
   Micros heartbeat_interval = kHeartbeatInterval;
   Micros election_timeout = kElectionTimeout;

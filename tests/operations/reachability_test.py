@@ -53,29 +53,17 @@ def a_join_with_its_own_certificate_never_founds(certified_name):
             n4.sh(f"! test -e {DATA}")
 
 
-@case(MODES, ["stopped", "powered_off"], sample=lambda *values: values == ("ap", "stopped"))
-def a_join_of_a_dead_neighbour_never_founds(mode, state):
-    with Network(mode) as network:
-        n2, n4 = network[2], network[4]
-        if state == "powered_off":
-            n2.power_off()
-        for mistake in ("no_name", "sample_name", "wildcard", "loopback"):
-            n4.write("journal", "")
-            n4.start(OWN_ENTRY_MISTAKES[mistake])
-            wait_for_text(n4.log, "does not lead to it.*--name.*--advertise")
-            n4.sh(f"! test -e {DATA}")
-
-
 TRANSLATED = {
     "behind_a_router": {"join": "10.0.1.7"},
     "hairpin": {"join": "10.0.0.8"},
+    "floating": {"join": "10.0.0.7"},
     "named": {"join": "n1=10.0.0.7"},
     "advertised": {"join": "10.0.0.7", "advertise": "10.0.0.7"},
     "own_address": {"join": "10.0.0.1"},
 }
 
 
-@case(TRANSLATED, sample=lambda kind: kind == "hairpin")
+@case(TRANSLATED, sample=lambda kind: kind == "floating")
 def a_single_node_founds_at_its_address_in_join(kind):
     with Network("cp") as network:
         n1 = network[1]
@@ -90,7 +78,7 @@ def a_node_that_founded_beside_a_dead_cluster_stops_writing(mode):
     with Network(mode) as network:
         n1, n4 = *network.found(1), network[4]
         n1.power_off()
-        n4.start(n1.settings, listen=n4.ip)
+        n4.start(name=None, listen=n4.ip, join=n1.ip)
         wait_for_text(n4.log, "cannot reach itself")
         n1.power_on()
         for read in (n4.log, n4.status, lambda: n4.http("/readyz"),
