@@ -156,6 +156,7 @@ file(CONFIGURE OUTPUT lua/script_runtime.inc CONTENT [[R"lua(@script_runtime@)lu
 target_include_directories(capstan_lab PRIVATE ${PROJECT_BINARY_DIR}/lua)
 capstan_unit(capstan_lab load_and_checkers FILES lab/check/*.cc lab/bench/bench_load.cc
   lab/bench/bench_client*.cc lab/bench/bench_requests.cc)
+capstan_unit(capstan_lab bench_apps FILES lab/bench/bench_app*.cc)
 capstan_unit(capstan_lab clients FILES lab/run/app_client.cc lab/run/client_transport.cc
   lab/run/history_recorder.cc lab/run/virtual_*.cc lab/run/workload.cc
   lab/run/workload_synthetic.cc lab/run/typed_commands.cc)

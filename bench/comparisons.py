@@ -15,6 +15,7 @@ from tables import OVERLAP, Json, number, overlap, ratio, spread, table
 LEVELS = ["local", "quorum", "all"]
 LEVEL_LOADS = [("put", 1), ("put", 64), ("get", 64)]  # operation and connections
 OWN_BY_PROTOCOL = {"grpc": "CP", "resp": "AP (RESP)"}  # the counterpart of a peer
+APP_PEERS = {"sessions": "redis", "queue": "redis", "leaderboard": "redis", "kubernetes": "etcd"}
 LIMITED = "‡"
 
 
@@ -54,6 +55,11 @@ class Comparisons:
                                    "--loads=put:1x1,put:64x1,get:64x1,get:16x64"),
                 "AP": self.compare("--modes=ap", "--against=redis,valkey", *self.window,
                                    "--loads=set:64x1,get:16x32,hset:16x32,zadd:16x32,incr:16x32")}
+
+    def apps(self) -> Json:
+        window = self.window if self.smoke else []
+        return {app: self.compare(f"--app={app}", f"--against={peer}", *window)["results"]
+                for app, peer in APP_PEERS.items()}
 
     def levels(self) -> Json:
         results: Json = {}
@@ -140,3 +146,12 @@ def render_levels(results: Json) -> str:
     return table(["Load", *(f"`{level}`" for level in LEVELS)],
                  ([load, *(rate_ratio(points[level], points["CP"]) for level in LEVELS)]
                   for load, points in results.items()))
+
+
+def render_apps(results: Json) -> str:
+    return table(
+        ["Load", "Systems", "Throughput", "p99.9 latency", "CPU per request"],
+        [[app, f"{name} / {peer}", *(ratio(sample(own, field), sample(systems[peer], field))
+                                     for field in ("per_second", "p999_ms", "cpu_us_per_op"))]
+         for app, systems in results.items() for name, own in systems.items()
+         for peer in own.get("ratio_to", [])])

@@ -22,8 +22,8 @@ from pathlib import Path
 import build_times
 import cold_data
 import collection_costs
+import command_costs
 import comparisons
-import instructions
 import queue_failover
 import script_rate
 import steady_latency
@@ -57,6 +57,7 @@ def sections(program: str, smoke: bool, seconds: int = STEADY_SECONDS) -> dict[s
         "throughput": Section(compare.throughput, comparisons.render_throughput, PEERS),
         "distance": Section(compare.distance, comparisons.render_distance),
         "loads": Section(compare.loads, comparisons.render_loads, PEERS),
+        "apps": Section(compare.apps, comparisons.render_apps, [ETCD, REDIS]),
         "levels": Section(compare.levels, comparisons.render_levels),
         "scripts": Section(lambda: script_rate.measure(program, 1 if smoke else script_rate.ROUNDS),
                            script_rate.render, ["redis-benchmark", "redis-cli"]),
@@ -66,8 +67,8 @@ def sections(program: str, smoke: bool, seconds: int = STEADY_SECONDS) -> dict[s
         "steady": Section(steady(["cp", "ap", "etcd"], "etcd"), steady_latency.render,
                           [ETCD, "etcdctl", "mdb_dump"]),
         "steady-own": Section(steady(["cp", "ap"], "own"), steady_latency.render, ["mdb_dump"]),
-        "instructions": Section(lambda: instructions.measure_section(program, smoke),
-                                instructions.render, [REDIS, "valgrind"]),
+        "instructions": Section(lambda: command_costs.measure_section(program, smoke),
+                                command_costs.render, [REDIS, "valgrind"]),
         "queues": Section(lambda: queue_failover.measure(
             program, 1 if smoke else queue_failover.ROUNDS), queue_failover.render, [REDIS]),
         "build": Section(build_times.measure, build_times.render, ["git"]),

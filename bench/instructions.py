@@ -1,10 +1,10 @@
 #!/usr/bin/python3
-"""Counts the user-space instructions and heap allocations of one operation, in all threads.
+"""The regression gate for the user-space instructions and heap allocations of the fastest paths.
 
 Each load runs on a new node under Callgrind, with a sync before every reply. It keeps 32 requests
 open on each of 8 connections, and uses 10,000 existing keys and values of 256 bytes. The Redis
-commands are those of `redis-benchmark -r 10000`, and redis-server gets them too. A figure is the
-lowest of three windows, which excludes a checkpoint that the timer starts.
+commands are those of `redis-benchmark -r 10000`. A figure is the lowest of three windows, which
+excludes a checkpoint that the timer starts. bench/command_costs.py measures all commands.
 
 With --check, the exit code is 1 if a count is more than 10 % above its value in instructions.json.
 """
@@ -22,8 +22,8 @@ from collections.abc import Callable, Iterator, Sequence
 from dataclasses import asdict, dataclass
 from pathlib import Path
 
+import callgrind
 from servers import HOST, Client, Server, running
-from tables import Json, table
 
 CONNECTIONS, PIPELINE, KEYS, VALUE = 8, 32, 10_000, "x" * 256
 WINDOWS, ROUNDS_PER_WINDOW, SECONDS_PER_WINDOW = 3, 40, 3
@@ -35,8 +35,6 @@ COMMANDS = {
     "ZADD": "ZADD myzset {score} element:{key:012}",
 }
 RECORDED, TOLERANCE = Path(__file__).with_suffix(".json"), 1.1
-ALLOCATORS = ("malloc", "mallocx", "calloc", "realloc", "aligned_alloc", "posix_memalign",
-              "operator new", "operator new[]")
 
 
 @dataclass(frozen=True)
@@ -45,27 +43,9 @@ class Cost:
     allocations: float
 
 
-def is_allocator(function: str) -> bool:
-    """Callgrind appends the parameters to a C++ name, and 'N to a recursive call."""
-    return function.split("(")[0].split("'")[0] in ALLOCATORS
-
-
 def read_profile(text: str) -> Cost:
-    """Returns the totals of a Callgrind profile with uncompressed names."""
-    instructions, allocations = None, 0
-    caller = callee = ""
-    for line in text.splitlines():
-        if line.startswith("fn="):
-            caller = line.removeprefix("fn=")
-        elif line.startswith("cfn="):
-            callee = line.removeprefix("cfn=")
-        elif line.startswith("calls=") and is_allocator(callee) and not is_allocator(caller):
-            allocations += int(line.removeprefix("calls=").split()[0])
-        elif line.startswith("totals:"):
-            instructions = int(line.split()[1])
-    if instructions is None:
-        raise ValueError("the Callgrind profile has no line with totals")
-    return Cost(instructions, allocations)
+    events = callgrind.count_events(text)
+    return Cost(events["instructions"], events["allocations"])
 
 
 @dataclass(frozen=True)
@@ -104,13 +84,12 @@ class Bench:
     def profiled(self, name: str, kind: str, flags: Sequence[str] = ()) -> Iterator[ProfiledServer]:
         directory = self.profiles / name
         directory.mkdir(parents=True, exist_ok=True)
-        launcher = ["valgrind", "--tool=callgrind", "--compress-strings=no",
-                    f"--callgrind-out-file={directory}/profile"]
+        launcher = [*callgrind.LAUNCHER, f"--callgrind-out-file={directory}/profile"]
         with running(kind, self.program, synced=True, launcher=launcher, flags=flags) as server:
             yield ProfiledServer(server, directory)
 
-    def command(self, name: str, kind: str) -> Cost:
-        with self.profiled(f"{kind}-{name}", kind) as node:
+    def command(self, name: str) -> Cost:
+        with self.profiled(f"ap-{name}", "ap") as node:
             load = CommandLoad(node.server.port)
             return node.cost(lambda: load.write_all_keys("SET" if name == "GET" else name),
                              lambda: load.window(name))
@@ -137,7 +116,7 @@ class Bench:
 
     def cost(self, name: str) -> Cost:
         if name in COMMANDS:
-            return self.command(name, "ap")
+            return self.command(name)
         return self.peer_apply() if name == "apply" else self.grpc(name)
 
 
@@ -173,27 +152,10 @@ class CommandLoad:
 
 
 def measure(bench: Bench, names: Sequence[str]) -> None:
-    print("| Operation | Instructions | Allocations | Instructions of Redis | Ratio |")
-    print("|-|-|-|-|-|")
+    print("| Operation | Instructions | Allocations |\n|-|-|-|")
     for name in names:
-        cost, reference = bench.cost(name), " | "
-        if name in COMMANDS:
-            redis = bench.command(name, "redis").instructions
-            reference = f"{redis:,} | {cost.instructions / redis:.2f}"
-        print(f"| {name} | {cost.instructions:,} | {cost.allocations:.1f} | {reference} |",
-              flush=True)
-
-
-def measure_section(program: str, smoke: bool) -> Json:
-    with tempfile.TemporaryDirectory() as directory:
-        bench = Bench(program, Path(directory))
-        return {name: {kind: bench.command(name, kind).instructions for kind in ("ap", "redis")}
-                for name in (["GET"] if smoke else COMMANDS)}
-
-
-def render(results: Json) -> str:
-    return table(["Instructions", *(f"`{name}`" for name in results)],
-                 [["AP / Redis", *(f"{x['ap'] / x['redis']:.2f}" for x in results.values())]])
+        cost = bench.cost(name)
+        print(f"| {name} | {cost.instructions:,} | {cost.allocations:.1f} |", flush=True)
 
 
 def has_regressed(cost: Cost, recorded: Cost) -> bool:
@@ -237,8 +199,7 @@ def main() -> None:
     action.add_argument("--check", action="store_true", help="compare with the recorded counts")
     action.add_argument("--record", action="store_true", help="replace the recorded counts")
     options = parser.parse_args()
-    reference = [] if options.check or options.record else ["redis-server"]
-    for needed in (options.program, "valgrind", *reference):
+    for needed in (options.program, "valgrind"):
         if not shutil.which(needed):
             parser.error(f"{needed} was not found")
 

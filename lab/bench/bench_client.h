@@ -4,10 +4,15 @@
 
 #include <cstdint>
 #include <memory>
+#include <optional>
+#include <span>
 #include <string_view>
 
 #include "core/api/reply.h"
+#include "core/api/watch.h"
+#include "core/util/check.h"
 #include "lab/bench/bench_requests.h"
+#include "net/client/grpc_client.h"
 #include "net/io/uv_loop.h"
 
 namespace capstan::lab {
@@ -18,6 +23,14 @@ struct BenchReply {
   bool declined = false;       // with kOk: a bounded counter refused a decrement
   bool not_found = false;      // with kOk: a read found no key
   bool ap_mode = false;
+
+  // The contents, which are valid during the callback.
+  std::string_view scalar = {};                  // RESP: a string or a status
+  std::optional<std::int64_t> integer = {};      // RESP
+  std::span<const std::string_view> items = {};  // RESP: an array of strings, only for an app
+  const net::GrpcReply* grpc = nullptr;
+
+  bool is_ok() const { return outcome == Outcome::kOk || outcome == Outcome::kOkLocal; }
 };
 
 class BenchClient {
@@ -38,6 +51,10 @@ class BenchClient {
   virtual ~BenchClient() = default;
   virtual bool ready() const = 0;
   virtual void send(std::uint32_t id, const BenchRequest& request) = 0;  // requires ready()
+  // Requires ready() and gRPC. See net::GrpcClient::watch().
+  virtual void watch(const WatchRequest& /*request*/, const net::GrpcWatcher& /*watcher*/) {
+    CAPSTAN_ASSERT(false);
+  }
 };
 
 // gRPC supports only registers, and RESP has no scans.

@@ -28,9 +28,16 @@ class GrpcBenchClient final : public BenchClient {
       listener_.on_reply(id, {.outcome = reply.outcome,
                               .text = reply.message,
                               .not_found = read && reply.kvs.empty(),
-                              .ap_mode = reply.mode == Mode::kAp});
+                              .ap_mode = reply.mode == Mode::kAp,
+                              .grpc = &reply});
     };
-    if (is_read(request.action)) {
+    if (const auto* range = std::get_if<RangeRequest>(&request.call)) {
+      client_->range(*range, options, done);
+    } else if (const auto* txn = std::get_if<TxnRequest>(&request.call)) {
+      client_->txn(*txn, options, done);
+    } else if (const auto* deletion = std::get_if<DeleteRangeRequest>(&request.call)) {
+      client_->delete_range(*deletion, options, done);
+    } else if (is_read(request.action)) {
       const bool scan = request.action == WorkloadAction::kScan;
       get_.range.key = request.key;
       get_.range.end = scan ? std::string_view(request.operand) : "";
@@ -45,6 +52,10 @@ class GrpcBenchClient final : public BenchClient {
       put_.value = request.value;
       client_->put(put_, options, done);
     }
+  }
+
+  void watch(const WatchRequest& request, const net::GrpcWatcher& watcher) override {
+    client_->watch(request, watcher);
   }
 
  private:

@@ -16,8 +16,10 @@ BenchReply classify_resp(const redisReply& reply) {
     if (reply.elements == 0) return {.not_found = true};
     return {.text = {reply.element[0]->str, reply.element[0]->len}};
   }
-  if (reply.type != REDIS_REPLY_ERROR) return {.not_found = reply.type == REDIS_REPLY_NIL};
+  if (reply.type == REDIS_REPLY_NIL) return {.not_found = true};
+  if (reply.type == REDIS_REPLY_INTEGER) return {.integer = reply.integer};
   const std::string_view text(reply.str, reply.len);
+  if (reply.type != REDIS_REPLY_ERROR) return {.scalar = text};
   if (text.contains("refused: the counter has ")) return {.declined = true};
   return {.outcome = text.starts_with("UNKNOWN") ? Outcome::kUnknown : Outcome::kFailed,
           .text = text};
@@ -41,6 +43,7 @@ class RespBenchClient final : public BenchClient, private net::StreamEvents {
 
   void send(std::uint32_t id, const BenchRequest& request) override {
     pending_.push_back({id, loop_.now().monotonic + plan_.deadline});
+    if (!request.words.empty()) return write(request.words);
     if (request.operation == BenchOperation::kHset)
       return write({"HSET", "hash", request.key, request.value});
     if (request.operation == BenchOperation::kZadd)
@@ -74,7 +77,8 @@ class RespBenchClient final : public BenchClient, private net::StreamEvents {
     Micros deadline = 0;
   };
 
-  void write(std::initializer_list<std::string_view> words) {
+  template <class Words = std::initializer_list<std::string_view>>
+  void write(const Words& words) {
     const auto length = [this](char mark, std::size_t count) {
       char text[24] = {mark};
       const char* end = std::to_chars(text + 1, std::end(text), count).ptr;
@@ -100,7 +104,14 @@ class RespBenchClient final : public BenchClient, private net::StreamEvents {
       if (redisReaderGetReply(reader_.get(), &parsed) != REDIS_OK) return close(reader_->errstr);
       if (parsed == nullptr) return;
       const std::unique_ptr<void, void (*)(void*)> owner(parsed, freeReplyObject);
-      deliver(classify_resp(*static_cast<const redisReply*>(parsed)));
+      const redisReply& raw = *static_cast<const redisReply*>(parsed);
+      items_.clear();
+      for (std::size_t i = 0; plan_.app != nullptr && i < raw.elements; ++i) {
+        items_.emplace_back(raw.element[i]->str, raw.element[i]->len);
+      }
+      BenchReply reply = classify_resp(raw);
+      reply.items = items_;
+      deliver(reply);
     }
   }
 
@@ -144,6 +155,7 @@ class RespBenchClient final : public BenchClient, private net::StreamEvents {
   std::unique_ptr<net::TcpStream> stream_;
   std::deque<Pending> pending_;
   std::string command_;
+  std::vector<std::string_view> items_;
   bool ready_ = false;
   bool levels_sent_ = false;
 };

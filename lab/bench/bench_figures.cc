@@ -9,12 +9,27 @@ std::string median_text(const BenchRounds& rounds, const BenchMetric& metric) {
   return figure_digits(spread_of(rounds, metric.of).median, metric.decimals);
 }
 
-Spread rate_ratio(const BenchRounds& own, const BenchRounds& peer) {
+Spread metric_ratio(const BenchRounds& own, const BenchRounds& peer, const BenchMetric& metric) {
   std::vector<double> ratios;
   for (std::size_t round = 0; round < own.size(); ++round) {
-    if (peer[round].ok > 0) ratios.push_back(own[round].per_second() / peer[round].per_second());
+    if (peer[round].ok > 0) ratios.push_back(metric.of(own[round]) / metric.of(peer[round]));
   }
   return spread_of(ratios);
+}
+
+nlohmann::ordered_json bench_latency_json(const Histogram& micros) {
+  return {{"count", micros.count()},         {"mean_us", micros.mean()},
+          {"p50_us", micros.quantile(0.5)},  {"p90_us", micros.quantile(0.9)},
+          {"p99_us", micros.quantile(0.99)}, {"p999_us", micros.quantile(0.999)},
+          {"max_us", micros.max()}};
+}
+
+nlohmann::ordered_json app_result_json(const BenchResult& run) {
+  nlohmann::ordered_json requests = nlohmann::ordered_json::object();
+  for (const auto& [name, micros] : run.latency.by_request) {
+    requests[std::string(name)] = bench_latency_json(micros);
+  }
+  return {{"wrong", run.wrong}, {"requests", requests}};
 }
 
 nlohmann::ordered_json spread_json(const Spread& spread) {

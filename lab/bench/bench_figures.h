@@ -64,9 +64,15 @@ std::string median_text(const BenchRounds& rounds, const BenchMetric& metric);
 inline bool is_generator_limited(const BenchRounds& rounds) {
   return std::ranges::any_of(rounds, &BenchResult::generator_limited);
 }
-// The throughput of `own` divided by that of `peer` in the same round.
-Spread rate_ratio(const BenchRounds& own, const BenchRounds& peer);
+// The figure of `own` divided by that of `peer` in the same round.
+Spread metric_ratio(const BenchRounds& own, const BenchRounds& peer, const BenchMetric& metric);
+inline Spread rate_ratio(const BenchRounds& own, const BenchRounds& peer) {
+  return metric_ratio(own, peer, kBenchRate);
+}
 
+nlohmann::ordered_json bench_latency_json(const Histogram& micros);
+// The fields that only the result of an app has.
+nlohmann::ordered_json app_result_json(const BenchResult& run);
 nlohmann::ordered_json spread_json(const Spread& spread);
 // The spread of every metric, and its value in each round.
 nlohmann::ordered_json bench_runs_json(const BenchRounds& rounds);

@@ -6,6 +6,7 @@
 #include <deque>
 #include <utility>
 
+#include "lab/bench/bench_app.h"
 #include "lab/bench/bench_client.h"
 #include "lab/report/formatted.h"
 #include "net/io/uv_timer.h"
@@ -16,6 +17,7 @@ namespace {
 constexpr Micros kConnectPatience = 5 * kSecond;
 constexpr Micros kReconnectInterval = 100 * kMillisecond;
 constexpr std::uint32_t kPreloadInflightMin = 256, kPreloadInflightMax = 1024;
+constexpr std::uint32_t kCleanupInflight = 8;  // each request deletes many keys
 constexpr std::size_t kErrorMessagesMax = 20;
 // At higher rates requests leave in small batches, because each wake-up costs CPU time.
 constexpr Micros kSendIntervalMin = 100;
@@ -31,11 +33,16 @@ Micros clock_micros(clockid_t clock = CLOCK_BOOTTIME) {
 class Bench final {
  public:
   Bench(BenchLoop& loop, const BenchPlan& plan, BenchRequests& requests)
-      : loop_(loop), plan_(plan), requests_(requests), connect_timer_(loop.events()) {}
+      : loop_(loop),
+        plan_(plan),
+        requests_(requests),
+        app_(plan.app != nullptr ? plan.app->create(plan) : nullptr),
+        connect_timer_(loop.events()) {}
   Result<BenchResult> run();
 
  private:
-  enum class Phase { kConnecting, kPreloading, kWarmingUp, kMeasuring, kDraining };
+  // kStage is unmeasured: the preload, or the verification or cleanup of an app.
+  enum class Phase { kConnecting, kStage, kWarmingUp, kMeasuring, kDraining };
   // Room for one open operation. Slot i uses connection i modulo the number of connections.
   struct Slot {
     BenchRequest request = {};
@@ -65,8 +72,10 @@ class Bench final {
   };
 
   bool connect(std::size_t count);
-  bool preload();
+  bool run_stage(BenchStage stage);
   void measure();
+  void verify();
+  void clean_up();
   bool wait(const std::function<bool()>& done) {
     return loop_.run_until([&] { return failure_ || done(); }) && !failure_;
   }
@@ -82,10 +91,15 @@ class Bench final {
   void unpark(Connection& connection);
   void on_alarm();
 
-  bool send(std::uint32_t id);
+  void start_watchers(Connection& connection);
+  void on_events(std::size_t watcher, const net::GrpcReply& reply);
+  void check_reply(std::uint32_t id, const BenchReply& reply, Micros now);
+  void note_wrong(std::string_view request, BenchApp::Fault fault);
+
+  bool send(std::uint32_t id, std::size_t connection_index);
   void send_or_park(std::uint32_t id, Micros now);
   void reuse(std::uint32_t id, Micros now);
-  void preload_next(std::uint32_t id);
+  void continue_stage(std::uint32_t id);
   void issue(std::uint32_t id, Micros due, Micros now);
   void issue_due(Micros now);
   void count(const Slot& slot, const BenchReply& reply, Micros now);
@@ -100,12 +114,16 @@ class Bench final {
   BenchLoop& loop_;
   const BenchPlan& plan_;
   BenchRequests& requests_;
+  const std::unique_ptr<BenchApp> app_;  // may be null
   net::Timer connect_timer_;
   PreciseAlarm alarm_;
   std::vector<std::unique_ptr<Connection>> connections_;
   std::vector<Slot> slots_;
   std::deque<std::uint32_t> idle_;  // fixed rate; a queue, so that all connections get load
   Phase phase_ = Phase::kConnecting;
+  BenchStage stage_ = BenchStage::kPreload;
+  std::uint64_t stage_requests_ = 0;
+  std::size_t active_watchers_ = 0;
   std::size_t ready_ = 0;
   std::uint64_t open_ = 0;
   Micros begin_ = 0, window_begin_ = 0, window_end_ = 0;
@@ -123,7 +141,12 @@ Result<BenchResult> Bench::run() {
   }
   // One connection per endpoint logs in first, so that each server hashes the password only once.
   const std::size_t first = std::min<std::size_t>(plan_.endpoints.size(), plan_.clients);
-  if (connect(first) && connect(plan_.clients) && preload()) measure();
+  if (connect(first) && connect(plan_.clients)) {
+    if (run_stage(BenchStage::kPreload)) measure();
+    if (failure_) failure_->context.insert(0, "preload: ");
+    if (app_ && !failure_ && !loop_.interrupted()) verify();
+    if (plan_.cleans_up) loop_.despite_interruption([this] { clean_up(); });
+  }
   if (failure_) return std::unexpected(*failure_);
   result_.latency.all.merge(result_.latency.puts);
   result_.latency.all.merge(result_.latency.gets);
@@ -146,6 +169,8 @@ bool Bench::connect(std::size_t count) {
 void Bench::on_ready(Connection& connection) {
   if (std::exchange(connection.is_lost, false)) {
     ++result_.reconnects;
+    if (phase_ == Phase::kStage) return;
+    start_watchers(connection);
     return unpark(connection);
   }
   ++ready_;
@@ -153,7 +178,7 @@ void Bench::on_ready(Connection& connection) {
 }
 
 void Bench::on_closed(Connection& connection, const Error& why) {
-  if (phase_ <= Phase::kPreloading) return abort(why);
+  if (phase_ <= Phase::kStage && stage_ == BenchStage::kPreload) return abort(why);
   connection.retry_at = 0;
   const bool was_lost = std::exchange(connection.is_lost, true);
   note_error((was_lost ? "could not reconnect to " : "lost a connection to ") + why.context);
@@ -173,23 +198,111 @@ void Bench::unpark(Connection& connection) {
   for (const std::uint32_t id : std::exchange(connection.parked, {})) reuse(id, now);
 }
 
-bool Bench::preload() {
-  phase_ = Phase::kPreloading;
+// The first error ends the stage.
+bool Bench::run_stage(BenchStage stage) {
+  CAPSTAN_ASSERT(open_ == 0);
+  phase_ = Phase::kStage;
+  stage_ = stage;
+  stage_requests_ = 0;
   slots_.resize(
-      std::clamp(plan_.clients * plan_.inflight, kPreloadInflightMin, kPreloadInflightMax));
-  for (std::uint32_t id = 0; id < slots_.size(); ++id) preload_next(id);
+      stage == BenchStage::kCleanup
+          ? kCleanupInflight
+          : std::clamp(plan_.clients * plan_.inflight, kPreloadInflightMin, kPreloadInflightMax));
+  for (std::uint32_t id = 0; id < slots_.size(); ++id) continue_stage(id);
   return wait([this] { return open_ == 0; });
 }
 
-void Bench::preload_next(std::uint32_t id) {
-  if (requests_.next_preload(slots_[id].request) && !send(id)) {
-    abort({ErrorCode::kNotFound, "preload: the connection is closed"});
+void Bench::continue_stage(std::uint32_t id) {
+  BenchRequest& request = slots_[id].request;
+  if (failure_ || !(app_ ? app_->next_in(stage_, stage_requests_++, clock_micros(), request)
+                         : requests_.next_preload(request))) {
+    return;
   }
+  for (std::size_t tried = 0; tried < plan_.clients; ++tried) {
+    if (send(id, (id + tried) % plan_.clients)) return;
+  }
+  abort({ErrorCode::kNotFound, "the connection is closed"});
+}
+
+void Bench::verify() {
+  // Each event restarts the timer, so a watcher may be slow but not silent.
+  connect_timer_.start(plan_.deadline, [this] { loop_.wake(); });
+  const auto is_settled = [this] {
+    return app_->watchers_are_current() || active_watchers_ < app_->watchers();
+  };
+  if (!wait([&] { return is_settled() || !connect_timer_.armed(); })) return;
+  if (!is_settled()) note_wrong("watch", "an acknowledged write has no event");
+  run_stage(BenchStage::kVerify);
+  if (const auto failure = std::exchange(failure_, std::nullopt)) {
+    note_error("verification: " + failure->context);
+  }
+}
+
+void Bench::clean_up() {
+  // An open write could recreate a deleted key. A failure keeps the stage from sending more.
+  std::optional<Error> earlier = std::exchange(failure_, Error{ErrorCode::kBusy, "interrupted"});
+  phase_ = Phase::kStage;
+  connect_timer_.cancel();
+  const bool drained = loop_.run_until([this] { return open_ == 0; });
+  failure_.reset();
+  if (!drained || !run_stage(BenchStage::kCleanup)) {
+    const std::string message = "cleanup: keys with the prefix " + plan_.prefix +
+                                " may remain: " + (failure_ ? failure_->context : "interrupted");
+    ++result_.errors[message];
+    if (earlier) earlier->context += '\n' + message;
+  }
+  failure_ = std::move(earlier);
+}
+
+// Watcher i uses connection i modulo the number of connections.
+void Bench::start_watchers(Connection& connection) {
+  for (std::size_t watcher = 0; app_ && watcher < app_->watchers(); ++watcher) {
+    if (connections_[watcher % plan_.clients].get() != &connection) continue;
+    ++active_watchers_;
+    connection.client->watch(app_->watch(watcher), [this, watcher](const net::GrpcReply& reply) {
+      on_events(watcher, reply);
+    });
+  }
+}
+
+void Bench::on_events(std::size_t watcher, const net::GrpcReply& reply) {
+  if (phase_ == Phase::kStage) return;
+  if (phase_ == Phase::kDraining) {
+    connect_timer_.start(plan_.deadline, [this] { loop_.wake(); });
+    loop_.wake();
+  }
+  if (reply.outcome != Outcome::kOk) {
+    --active_watchers_;
+    return note_error("a watch ended: " + reply.message);
+  }
+  const Micros now = clock_micros();
+  for (const KeyValue& kv : reply.kvs) {
+    const BenchApp::Event event = app_->observe(watcher, kv);
+    if (!event.fault.empty()) {
+      note_wrong("watch", event.fault);
+    } else if (measured(event.written)) {
+      result_.latency.by_request["watch"].record(static_cast<std::uint64_t>(now - event.written));
+    }
+  }
+}
+
+void Bench::check_reply(std::uint32_t id, const BenchReply& reply, Micros now) {
+  if (!app_) return;
+  const BenchRequest& request = slots_[id].request;
+  const BenchApp::Fault fault = app_->finish(request, reply, now);
+  if (!fault.empty()) note_wrong(request.step.name, fault);
+}
+
+// These messages are a small fixed set, so kErrorMessagesMax does not apply.
+void Bench::note_wrong(std::string_view request, BenchApp::Fault fault) {
+  ++result_.wrong;
+  ++result_.errors["wrong reply to " + std::string(request) + ": " + std::string(fault)];
 }
 
 void Bench::measure() {
   if (plan_.before_warmup) plan_.before_warmup();
   phase_ = Phase::kWarmingUp;
+  for (const auto& connection : connections_) start_watchers(*connection);
   slots_.resize(std::size_t{plan_.clients} * plan_.inflight);
   begin_ = clock_micros();
   part_begin_ = window_begin_ = begin_ + plan_.warmup;
@@ -208,6 +321,7 @@ void Bench::measure() {
 }
 
 void Bench::on_alarm() {
+  if (phase_ == Phase::kStage) return;  // the cleanup after an interruption
   const Micros now = clock_micros();
   if (phase_ == Phase::kWarmingUp && now >= window_begin_) {
     phase_ = Phase::kMeasuring;
@@ -222,8 +336,8 @@ void Bench::on_alarm() {
   alarm_.set(next);
 }
 
-bool Bench::send(std::uint32_t id) {
-  Connection& connection = *connections_[id % plan_.clients];
+bool Bench::send(std::uint32_t id, std::size_t connection_index) {
+  Connection& connection = *connections_[connection_index];
   if (!connection.client->ready()) return false;
   ++open_;
   ++connection.open;
@@ -232,8 +346,10 @@ bool Bench::send(std::uint32_t id) {
 }
 
 void Bench::send_or_park(std::uint32_t id, Micros now) {
-  if (send(id)) return;
-  count(slots_[id], {Outcome::kFailed, "the connection is closed"}, now);
+  if (send(id, id % plan_.clients)) return;
+  const BenchReply unsent{Outcome::kFailed, "the connection is closed"};
+  check_reply(id, unsent, now);
+  count(slots_[id], unsent, now);
   connections_[id % plan_.clients]->parked.push_back(id);
 }
 
@@ -241,7 +357,7 @@ void Bench::issue(std::uint32_t id, Micros due, Micros now) {
   Slot& slot = slots_[id];
   slot.due = due;
   slot.sent = now;
-  requests_.next(slot.request);
+  app_ ? app_->next(now, slot.request) : requests_.next(slot.request);
   send_or_park(id, now);
 }
 
@@ -257,15 +373,15 @@ void Bench::issue_due(Micros now) {
 
 void Bench::on_reply(std::uint32_t id, const BenchReply& reply) {
   --open_;
-  const bool ok = reply.outcome == Outcome::kOk || reply.outcome == Outcome::kOkLocal;
-  if (open_ == 0 && (phase_ == Phase::kPreloading || phase_ == Phase::kDraining)) loop_.wake();
-  if (phase_ == Phase::kPreloading) {
-    if (!ok) return abort({ErrorCode::kNotFound, "preload: " + std::string(reply.text)});
-    return preload_next(id);
+  const Micros now = clock_micros();
+  check_reply(id, reply, now);
+  if (open_ == 0 && (phase_ == Phase::kStage || phase_ == Phase::kDraining)) loop_.wake();
+  if (phase_ == Phase::kStage) {
+    if (!reply.is_ok()) return abort({ErrorCode::kNotFound, std::string(reply.text)});
+    return continue_stage(id);
   }
   Slot& slot = slots_[id];
-  const Micros now = clock_micros();
-  if (ok && std::exchange(slot.request.then_update, false)) {
+  if (reply.is_ok() && std::exchange(slot.request.then_update, false)) {
     slot.request.action = WorkloadAction::kUpdate;
     slot.request.operand = reply.text;
     return send_or_park(id, now);
@@ -300,7 +416,7 @@ void Bench::continue_growth(std::uint32_t id, Micros now) {
 void Bench::count(const Slot& slot, const BenchReply& reply, Micros now) {
   result_.answered_in_ap_mode |= reply.ap_mode;
   const auto took = static_cast<std::uint64_t>(now - slot.due);
-  if (reply.outcome == Outcome::kOk || reply.outcome == Outcome::kOkLocal) {
+  if (reply.is_ok()) {
     if (measured(now)) {
       ++result_.ok;
       if (reply.declined) ++result_.declined;
@@ -312,6 +428,7 @@ void Bench::count(const Slot& slot, const BenchReply& reply, Micros now) {
     }
     if (measured(plan_.rate == 0 ? now : slot.due)) {
       (is_read(slot.request.action) ? result_.latency.gets : result_.latency.puts).record(took);
+      if (app_) result_.latency.by_request[slot.request.step.name].record(took);
     }
     return;
   }
@@ -366,6 +483,7 @@ Result<BenchResult> run_bench(BenchLoop& loop, const BenchPlan& plan, BenchReque
         extended.duration >= kExtendedMax)
       return result;
     std::fputs("no reply arrived in the measured time; measuring four times as long\n", stderr);
+    extended.prefix += "again/";  // an app needs new keys
   }
 }
 

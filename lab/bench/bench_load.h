@@ -18,6 +18,7 @@ namespace capstan::lab {
 
 // Connects, preloads, warms up, measures, and waits for the open requests. If the loop is
 // interrupted, the result covers the time until then. A window without a reply is extended.
+// The plan's app replaces `requests`. Its cleanup also follows an interruption or a failed preload.
 //   errors  kNotFound  an endpoint is unreachable, or the preload failed
 //           kInvalid   the login was refused
 Result<BenchResult> run_bench(BenchLoop& loop, const BenchPlan& plan, BenchRequests& requests);

@@ -6,6 +6,7 @@
 #include <cerrno>
 #include <csignal>
 #include <cstring>
+#include <utility>
 
 #include "core/util/check.h"
 #include "net/io/uv_timer.h"
@@ -36,6 +37,12 @@ bool BenchLoop::sleep(Micros time) {
   net::Timer timer(loop_);
   timer.start(time, [this] { wake(); });
   return run_until([&] { return !timer.armed(); });
+}
+
+void BenchLoop::despite_interruption(const std::function<void()>& work) {
+  const bool was_interrupted = std::exchange(interrupted_, false);
+  work();
+  interrupted_ = interrupted_ || was_interrupted;
 }
 
 PreciseAlarm::~PreciseAlarm() {

@@ -24,6 +24,8 @@ class BenchLoop {
     if (running_) loop_.stop();  // a pending stop would keep ~Loop from closing its handles
   }
   bool sleep(Micros time);
+  // The waits of `work` ignore an earlier interruption. Another signal ends them.
+  void despite_interruption(const std::function<void()>& work);
 
  private:
   net::Loop loop_;

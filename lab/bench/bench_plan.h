@@ -48,6 +48,8 @@ struct BenchPart {
 
 inline constexpr std::uint64_t kGrowthParts = 5;
 
+struct BenchAppType;  // lab/bench/bench_app.h
+
 struct BenchPlan {
   std::vector<NodeAddress> endpoints = {};    // connections are assigned round robin
   std::shared_ptr<net::TlsContext> tls = {};  // for the load; that of an endpoint offers HTTP/1.1
@@ -67,6 +69,11 @@ struct BenchPlan {
   // Inserts `keys` distinct random keys in a closed loop, however long that takes. Calls on_part
   // after each of kGrowthParts equal shares. Requires no warm-up.
   bool grow = false;
+
+  const BenchAppType* app = nullptr;  // replaces `operation`, `key_bytes` and `preload`
+  std::string prefix = {};            // of all keys of the app; unique to the run
+  Micros ttl = 0;                     // if the app's keys expire
+  bool cleans_up = false;             // the app deletes its keys at the end
 
   std::uint32_t clients = 64;  // connections
   std::uint32_t inflight = 1;  // open requests per connection; a limit at a fixed rate
@@ -91,6 +98,8 @@ struct BenchLatency {
   Histogram all = {}, puts = {}, gets = {};  // `all` includes operations that were never sent
   Histogram refused = {};                    // of failed requests, from the actual send time
   Histogram send_lag = {};  // fixed rate: from when a request could be sent until it was sent
+  // An app's requests by name. "watch" is the time from sending a write until its event arrives.
+  std::map<std::string_view, Histogram> by_request = {};
 };
 
 inline constexpr char kNoReplyMessage[] =
@@ -102,6 +111,7 @@ struct BenchResult : OutcomeCounts {
   std::uint64_t not_found = 0;   // part of `ok`: a read found no key
   std::uint64_t never_sent = 0;  // fixed rate: due in the measured time, but not sent by its end
   std::uint64_t reconnects = 0;  // lost connections that were opened again
+  std::uint64_t wrong = 0;       // replies and events that contradict the model of an app
   BenchLatency latency = {};
   // Counts of failed and unknown requests and of lost connections, by message.
   std::map<std::string, std::uint64_t> errors = {};

@@ -4,11 +4,24 @@
 #include <optional>
 #include <string>
 #include <string_view>
+#include <variant>
 #include <vector>
 
+#include "core/api/request.h"
 #include "lab/bench/bench_plan.h"
 
 namespace capstan::lab {
+
+// What an app (lab/bench/bench_app.h) needs to check the reply to a request.
+struct AppStep {
+  std::string_view name = {};  // in reports; a string literal
+  Micros sent = 0;
+  std::uint64_t record = 0;
+  std::uint8_t kind = 0;    // defined by the app
+  std::int64_t number = 0;  // defined by the kind
+  bool reserves_record = false;
+  bool is_checked = true;
+};
 
 struct BenchRequest {
   BenchOperation operation = BenchOperation::kPut;  // kHset, kZadd and kIncr replace the action
@@ -19,6 +32,11 @@ struct BenchRequest {
   std::string operand = {};     // the end of a scan, a set element or the context of siblings
   std::int64_t count = 0;       // a scan length, an amount or a score
   bool then_update = false;     // this read is the first half of a read-modify-write
+
+  // An app sets `action`, `step`, and either a Redis command or an etcd call.
+  AppStep step = {};
+  std::vector<std::string> words = {};
+  std::variant<std::monostate, RangeRequest, TxnRequest, DeleteRangeRequest> call = {};
 };
 
 class BenchRequests {

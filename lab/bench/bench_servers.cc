@@ -1,11 +1,14 @@
 #include "lab/bench/bench_servers.h"
 
 #include <linux/magic.h>
+#include <sys/stat.h>
 #include <sys/vfs.h>
 
+#include <algorithm>
 #include <csignal>
 #include <cstdlib>
 #include <ctime>
+#include <filesystem>
 
 #include "lab/run/cluster.h"
 #include "lab/run/etcd_cluster.h"
@@ -14,6 +17,7 @@ namespace capstan::lab {
 namespace {
 
 constexpr char kBenchHost[] = "127.0.0.1";
+constexpr char kCompactionFlag[] = "--auto-compaction-retention=1m";
 constexpr Micros kServerStartTimeout = 60 * kSecond;
 
 // The number after `label` in a file under /proc.
@@ -74,19 +78,26 @@ Status BenchServers::start_capstan() {
   // The server's default segment size replaces the small one of the other lab commands.
   options.serve_flags = {"--durability=" + std::string(to_text(topology_.durability)),
                          "--wal-segment-bytes=" + std::to_string(kWalSegmentBytes)};
+  const bool has_policy = std::ranges::any_of(system_.serve_flags, [](const std::string& flag) {
+    return flag.starts_with("--auto-compaction-");
+  });
+  if (topology_.compacts && options.mode == Mode::kCp && !has_policy) {
+    options.serve_flags.emplace_back(kCompactionFlag);
+  }
   options.serve_flags.insert(options.serve_flags.end(), system_.serve_flags.begin(),
                              system_.serve_flags.end());
   return await_cluster(std::make_unique<Cluster>(loop_.events(), std::move(options)));
 }
 
 Status BenchServers::start_etcd() {
-  return await_cluster(std::make_unique<EtcdCluster>(
-      loop_.events(), EtcdOptions{.nodes = topology_.nodes,
-                                  .directory = directory_->path(),
-                                  .program = system_.program,
-                                  .flags = {"--quota-backend-bytes=8000000000", "--logger=zap",
-                                            "--log-level=error"},
-                                  .with_faults = false}));
+  EtcdOptions options{
+      .nodes = topology_.nodes,
+      .directory = directory_->path(),
+      .program = system_.program,
+      .flags = {"--quota-backend-bytes=8000000000", "--logger=zap", "--log-level=error"},
+      .with_faults = false};
+  if (topology_.compacts) options.flags.emplace_back(kCompactionFlag);
+  return await_cluster(std::make_unique<EtcdCluster>(loop_.events(), std::move(options)));
 }
 
 // Starts the cluster, and waits until it is ready. With Raft, the first node then leads.
@@ -196,6 +207,18 @@ Result<std::vector<NodeUsage>> BenchServers::usage() const {
     nodes.push_back({.anonymous_bytes = *kibibytes * 1024, .written_bytes = *written});
   }
   return nodes;
+}
+
+std::uint64_t BenchServers::disk_bytes() const {
+  std::uint64_t sum = 0;
+  std::error_code error;
+  for (std::filesystem::recursive_directory_iterator at(directory_->path(), error), end;
+       !error && at != end; at.increment(error)) {
+    struct stat file = {};
+    if (::lstat(at->path().c_str(), &file) != 0) continue;  // a node has removed it
+    sum += static_cast<std::uint64_t>(file.st_blocks) * S_BLKSIZE;
+  }
+  return sum;
 }
 
 void BenchServers::settle(Micros patience) {

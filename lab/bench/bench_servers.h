@@ -17,6 +17,7 @@ struct BenchTopology {
   std::uint32_t nodes = 3;
   Durability durability = Durability::kSync;  // etcd supports only kSync
   LinkLatency links = {};                     // Capstan only
+  bool compacts = false;                      // CP and etcd keep one minute of history
 };
 
 // What the kernel reports about the process of one node.
@@ -40,6 +41,7 @@ class BenchServers {
   bool data_in_memory() const;  // on tmpfs, where fsync does nothing
   double cpu_seconds() const;   // of all nodes since their start
   Result<std::vector<NodeUsage>> usage() const;
+  std::uint64_t disk_bytes() const;  // allocated to the files of all nodes
   // Waits until the nodes have finished their background work, or for `patience` at most.
   void settle(Micros patience);
 

@@ -3,10 +3,13 @@
 #include <algorithm>
 #include <cctype>
 #include <filesystem>
+#include <random>
 #include <sstream>
 #include <tuple>
 
+#include "lab/bench/bench_app.h"
 #include "lab/bench/bench_requests.h"
+#include "lab/report/formatted.h"
 #include "lab/run/user_input.h"
 #include "node/config/terminal.h"
 #include "node/config/tls_flags.h"
@@ -25,9 +28,10 @@ class BenchFlags {
   node::Checked<BenchSettings> read() && {
     if (!flags_.words.empty()) reject(unexpected_argument(flags_));
     if (compare_) {
-      forbid({"endpoints", "cacert", "cert", "key", "insecure-skip-tls-verify", "user", "password",
-              "every"},
+      forbid({"endpoints", "cacert", "cert", "key", "insecure-skip-tls-verify", "user", "password"},
              "cannot be used with --compare.");
+      if (!flags_.has("app"))
+        forbid({"every"}, "cannot be used with --compare, except with --app.");
       read_peers();
       read_loads();
     } else {
@@ -37,6 +41,7 @@ class BenchFlags {
       read_endpoints();
     }
     read_load();
+    read_app();
     if (compare_) read_growth();
     read_topology();
     if (flags_.has("workload")) read_workload();
@@ -91,6 +96,8 @@ class BenchFlags {
   void read_peers();
   void read_loads();
   void read_load();
+  void read_app();
+  void read_app_data(const BenchAppType& app);
   void read_growth();
   void read_topology();
   void read_workload();
@@ -166,7 +173,10 @@ void BenchFlags::read_load() {
   plan_.seed = static_cast<std::uint64_t>(flags_.number("seed"));
   settings_.leader = flags_.on("leader") || against_resp();
   settings_.json = flags_.on("json");
-  if (compare_) {
+  if (flags_.has("app")) {
+    if (!flags_.has("clients")) plan_.clients = 16;
+    if (!flags_.has("inflight")) plan_.inflight = 16;
+  } else if (compare_) {
     if (!flags_.has("clients")) plan_.clients = 16;
     if (!flags_.has("inflight")) plan_.inflight = 64;
     if (!flags_.has("keys") && settings_.loads.empty()) plan_.keys = 10'000;
@@ -176,19 +186,60 @@ void BenchFlags::read_load() {
     }
   } else {
     plan_.part = flags_.micros("every");
+    settings_.expects_errors = plan_.part > 0;
   }
   if (std::uint64_t{plan_.clients} * plan_.inflight > kOpenRequestsMax) {
     reject("--clients times --inflight must not exceed " + std::to_string(kOpenRequestsMax) + '.');
   }
   if (flags_.has("scenario") && flags_.text("scenario") != "none")
     expect("scenario", "none; capstan compare injects faults");
-  if (flags_.has("get-percent") && std::ranges::count(operations(), BenchOperation::kMixed) == 0) {
+  if (flags_.has("get-percent") && !flags_.has("app") &&
+      std::ranges::count(operations(), BenchOperation::kMixed) == 0) {
     settings_.warnings.emplace_back("--get-percent has no effect without --op=mixed.");
   }
   if (std::to_string(plan_.keys - 1).size() > plan_.key_bytes) {
     settings_.warnings.push_back("--key-bytes allows only 1" + std::string(plan_.key_bytes, '0') +
                                  " distinct keys.");
   }
+}
+
+void BenchFlags::read_app() {
+  if (!flags_.has("app")) return forbid({"session-ttl", "key-prefix"}, "requires --app.");
+  forbid({"op", "workload", "loads", "grow", "key-bytes", "preload", "scenario"},
+         "cannot be used with --app.");
+  const auto* const app = std::ranges::find(kBenchApps, flags_.text("app"), &BenchAppType::name);
+  if (app == std::end(kBenchApps))
+    return expect("app", "sessions, queue, leaderboard or kubernetes");
+  plan_.app = *app;
+  read_app_data(**app);
+  if (plan_.serializable) reject("--consistency=s cannot be used with --app.");
+  if (compare_) settings_.leader = settings_.topology.compacts = true;
+  if (plan_.endpoints.size() > 1 && !settings_.leader) {
+    reject("--app requires one endpoint or --leader, because it checks the replies of one node.");
+  }
+  plan_.cleans_up = !compare_;
+  if (!flags_.has("duration")) plan_.duration = (flags_.on("quick") ? 3 : 60) * kSecond;
+  plan_.part = flags_.has("every") ? flags_.micros("every") : (plan_.duration + 9) / 10;
+}
+
+void BenchFlags::read_app_data(const BenchAppType& app) {
+  const std::string unused = "cannot be used with --app=" + std::string(app.name) + '.';
+  if (!app.get_percent) forbid({"get-percent"}, unused);
+  if (!app.value_bytes) forbid({"value-bytes"}, unused);
+  if (!app.expires) forbid({"session-ttl"}, unused);
+  if (!flags_.has("get-percent")) plan_.get_percent = app.get_percent.value_or(0);
+  plan_.value_bytes = flags_.has("value-bytes")
+                          ? bounded("value-bytes", kAppValueBytesMin, 1'500'000)
+                          : app.value_bytes.value_or(0);
+  plan_.ttl = flags_.micros("session-ttl");
+  if (plan_.ttl < kMillisecond || plan_.ttl > kSecond * 3600 * 24)
+    expect("session-ttl", "1ms to 24h");
+  plan_.keys = bounded("keys", 1, kAppKeysMax);
+  const std::uint64_t open = std::uint64_t{plan_.clients} * plan_.inflight;
+  if (app.reserves_records && plan_.keys < open) {
+    expect("keys", "at least " + std::to_string(open) + ", which is --clients times --inflight");
+  }
+  plan_.prefix = flags_.text("key-prefix") + formatted("%08x/", std::random_device()());
 }
 
 void BenchFlags::read_growth() {
@@ -276,6 +327,10 @@ void BenchFlags::read_protocol() {
   for (const BenchOperation operation : operations()) {
     if (requires_resp(operation)) needs_resp = "the operation " + std::string(to_text(operation));
   }
+  if (plan_.app != nullptr) {
+    (plan_.app->protocol == BenchProtocol::kResp ? needs_resp : needs_grpc) =
+        "--app=" + bench_load_name(plan_);
+  }
   if (flags_.has("protocol")) {
     const bool resp = flags_.text("protocol") == "resp";
     if (!resp && flags_.text("protocol") != "grpc") expect("protocol", "grpc or resp");
@@ -332,10 +387,14 @@ void BenchFlags::read_systems() {
     reject("--against requires --rtt=0, because only Capstan's links can be delayed.");
   if (against("etcd") && topology.durability != Durability::kSync)
     reject("--against=etcd requires --durability=sync.");
-  const bool sweeps = !plan_.grow && settings_.loads.empty();
-  if (sweeps) forbid({"modes"}, "requires --loads or --grow.");
-  const std::vector<std::string> modes =
-      sweeps ? std::vector<std::string>{"cp", "ap"} : list("modes");
+  const bool sweeps = !plan_.grow && settings_.loads.empty() && plan_.app == nullptr;
+  if (sweeps) forbid({"modes"}, "requires --loads or --grow or --app.");
+  std::vector<std::string> modes = sweeps ? std::vector<std::string>{"cp", "ap"} : list("modes");
+  if (plan_.app != nullptr && plan_.app->requires_cp) {
+    if (flags_.has("modes") && flags_.text("modes") != "cp")
+      expect("modes", "cp, because AP mode refuses conditional writes");
+    modes = {"cp"};
+  }
   const bool cp = std::ranges::count(modes, "cp") > 0, ap = std::ranges::count(modes, "ap") > 0;
   if (modes.size() != (cp && ap ? 2 : 1) || !(cp || ap)) expect("modes", "cp, ap or cp,ap");
 
@@ -373,6 +432,7 @@ void BenchFlags::read_systems() {
 void BenchFlags::read_schedule() {
   const bool quick = flags_.on("quick");
   settings_.repeat = bounded("repeat", 1, 100);
+  if (plan_.app != nullptr) return;
   if (plan_.grow || !settings_.loads.empty()) {
     plan_.rate = 0;
     if (!flags_.has("duration")) plan_.duration = (quick ? 500 : 2000) * kMillisecond;
@@ -406,12 +466,12 @@ void BenchFlags::name_reports() {
   std::string stem = "bench";
   settings_.command = "capstan bench --compare";
   for (const std::string name :
-       {"grow",        "loads",       "modes",   "workload",   "op",     "against",
-        "rtt",         "durability",  "nodes",   "protocol",   "leader", "scenario",
-        "get-percent", "consistency", "clients", "inflight",   "rate",   "keys",
-        "key-bytes",   "value-bytes", "preload", "duration",   "warmup", "seed",
-        "repeat",      "quick",       "idle",    "serve-flags"}) {
-    if (!flags_.has(name)) continue;
+       {"app",       "session-ttl", "key-prefix",  "grow",       "loads",    "modes",    "workload",
+        "op",        "against",     "rtt",         "durability", "nodes",    "protocol", "leader",
+        "scenario",  "get-percent", "consistency", "clients",    "inflight", "rate",     "keys",
+        "key-bytes", "value-bytes", "preload",     "duration",   "warmup",   "seed",     "repeat",
+        "quick",     "idle",        "serve-flags", "every"}) {
+    if (!flags_.has(name) || (name == "every" && plan_.app == nullptr)) continue;
     const bool bare =
         std::ranges::find(bench_options(), name, &Option::name)->kind == OptionKind::kSwitch &&
         flags_.on(name);
@@ -435,10 +495,17 @@ node::Checked<BenchSettings> read_bench_settings(const node::Parsed& flags) {
 }
 
 std::string bench_load_name(const BenchPlan& plan) {
+  if (plan.app != nullptr) return std::string(plan.app->name);
   return plan.workload ? plan.workload->name : std::string(to_text(plan.operation));
 }
 
 std::string bench_data_text(const BenchPlan& plan) {
+  if (plan.app != nullptr) {
+    return std::to_string(plan.keys) + " keys" +
+           (plan.app->value_bytes ? ", " + std::to_string(plan.value_bytes) + " B values" : "") +
+           (plan.app->get_percent ? ", " + std::to_string(plan.get_percent) + "% reads" : "") +
+           (plan.app->expires ? ", TTL " + flag_duration(plan.ttl) : "");
+  }
   if (!plan.workload) {
     return std::to_string(plan.keys) + " keys of " + std::to_string(plan.key_bytes) + " B, " +
            std::to_string(plan.value_bytes) + " B values";

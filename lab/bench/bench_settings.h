@@ -14,6 +14,7 @@ struct BenchSettings {
   BenchPlan plan = {};  // --compare: `rate` is the load that all systems get
   bool leader = false;
   bool json = false;
+  bool expects_errors = false;  // a run with --every is there to show a disturbance
   std::vector<std::string> warnings = {};
 
   std::vector<BenchSystem> systems = {};  // empty without --compare
@@ -33,7 +34,7 @@ struct BenchSettings {
 
 node::Checked<BenchSettings> read_bench_settings(const node::Parsed& flags);
 
-// The operation or the name of the workload.
+// The operation or the name of the workload or app.
 std::string bench_load_name(const BenchPlan& plan);
 // "1000 keys of 16 B, 256 B values".
 std::string bench_data_text(const BenchPlan& plan);

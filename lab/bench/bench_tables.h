@@ -1,5 +1,5 @@
 // The report writer of `capstan bench --compare`, and its runs whose result is a set of tables:
-// --loads and --grow. Both fail if a cluster does not start, a node ends or the loop is
+// --loads, --grow and --app. They fail if a cluster does not start, a node ends or the loop is
 // interrupted. Failed requests are part of the result.
 #pragma once
 
@@ -25,6 +25,10 @@ Result<BenchOutput> compare_loads(BenchLoop& loop, const BenchSettings& settings
 Result<BenchOutput> compare_growth(BenchLoop& loop, const BenchSettings& settings,
                                    const BenchProgress& progress);
 
+// Runs a sustained load, and observes the rate, the latency, the memory and the disk over time.
+Result<BenchOutput> compare_app(BenchLoop& loop, const BenchSettings& settings,
+                                const BenchProgress& progress);
+
 struct BenchContent {
   std::string kind = {};  // in JSON
   // The title, and optionally a verdict, headlines and charts. The writer fills in the rest.
@@ -37,7 +41,7 @@ struct BenchContent {
 BenchOutput render_bench_report(const BenchSettings& settings, const BenchHost& host,
                                 const std::string& setup, BenchContent content,
                                 const nlohmann::ordered_json& results);
-// The same, with the setup and the method that --loads and --grow share.
+// The same, with the setup and the method that these runs share.
 BenchOutput render_bench_tables(const BenchSettings& settings, const BenchHost& host,
                                 BenchContent content, const nlohmann::ordered_json& results);
 

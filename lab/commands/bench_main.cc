@@ -25,12 +25,6 @@ std::string what(const BenchPlan& plan, const BenchResult& result) {
   return name + (plan.serializable ? " (serializable)" : " (linearizable)");
 }
 
-nlohmann::ordered_json latency_json(const Histogram& h) {
-  return {{"count", h.count()},        {"mean_us", h.mean()},        {"p50_us", h.quantile(0.5)},
-          {"p90_us", h.quantile(0.9)}, {"p99_us", h.quantile(0.99)}, {"p999_us", h.quantile(0.999)},
-          {"max_us", h.max()}};
-}
-
 std::string json_text(const BenchPlan& plan, const BenchResult& result) {
   nlohmann::ordered_json json{{"v", 1},
                               {"kind", "bench"},
@@ -49,17 +43,22 @@ std::string json_text(const BenchPlan& plan, const BenchResult& result) {
                               {"never_sent", result.never_sent},
                               {"per_second", result.per_second()},
                               {"generator_cpu_seconds", result.cpu_seconds},
-                              {"latency", latency_json(result.latency.all)},
-                              {"latency_put", latency_json(result.latency.puts)},
-                              {"latency_get", latency_json(result.latency.gets)},
-                              {"latency_refused", latency_json(result.latency.refused)},
+                              {"latency", bench_latency_json(result.latency.all)},
+                              {"latency_put", bench_latency_json(result.latency.puts)},
+                              {"latency_get", bench_latency_json(result.latency.gets)},
+                              {"latency_refused", bench_latency_json(result.latency.refused)},
                               {"errors", result.errors},
                               {"protocol", to_text(plan.protocol)},
                               {"declined", result.declined},
                               {"not_found", result.not_found},
                               {"reconnects", result.reconnects},
-                              {"send_lag", latency_json(result.latency.send_lag)},
+                              {"send_lag", bench_latency_json(result.latency.send_lag)},
                               {"generator_limited", result.generator_limited()}};
+  if (plan.app != nullptr) {
+    json["key_bytes"] = nullptr;
+    json["key_prefix"] = plan.prefix;
+    json.update(app_result_json(result));
+  }
   if (plan.workload) {
     json["keys"] = json["key_bytes"] = json["value_bytes"] = nullptr;
     json["data"] = bench_data_text(plan);
@@ -76,7 +75,7 @@ void print_part(const BenchPart& part, bool json) {
                                      {"per_second", per_second},
                                      {"not_ok", part.not_ok},
                                      {"not_found", part.not_found},
-                                     {"latency", latency_json(part.latency)}};
+                                     {"latency", bench_latency_json(part.latency)}};
     std::printf("%s\n", out.dump().c_str());
   } else {
     std::printf("%6.1f s %9.0f/s ok %9llu errors   p50 %.2f   p99 %.2f   max %.2f ms", part.from,
@@ -110,8 +109,15 @@ std::string plain_text(const BenchPlan& plan, const BenchResult& result) {
                 static_cast<unsigned long long>(result.failed),
                 static_cast<unsigned long long>(result.unknown), 100 * result.generator_cores());
   out += text;
-  out += line("put", result.latency.puts) + line("get", result.latency.gets) +
-         line("refused", result.latency.refused);
+  if (plan.app == nullptr) {
+    out += line("put", result.latency.puts) + line("get", result.latency.gets);
+  } else {
+    out += "wrong replies: " + std::to_string(result.wrong) + '\n';
+    for (const auto& [name, micros] : result.latency.by_request) {
+      out += line(formatted("%-9s", std::string(name).c_str()).c_str(), micros);
+    }
+  }
+  out += line("refused", result.latency.refused);
   if (result.never_sent > 0) {
     out += line("all", result.latency.all) + "backlog: " + std::to_string(result.never_sent) +
            " scheduled requests were never sent; \"all\" includes their wait until the run ended\n";
@@ -119,7 +125,7 @@ std::string plain_text(const BenchPlan& plan, const BenchResult& result) {
   if (result.not_found > 0) {
     out += "misses: " + std::to_string(result.not_found) + " of the " + std::to_string(result.ok) +
            " ok operations were reads that found no key" +
-           (plan.preload ? "\n" : "; --preload writes the keys first\n");
+           (plan.preload || plan.app != nullptr ? "\n" : "; --preload writes the keys first\n");
   }
   if (result.reconnects > 0) out += "reconnects: " + std::to_string(result.reconnects) + '\n';
   if (result.declined > 0) {
@@ -167,8 +173,7 @@ int bench_endpoints(const node::Invocation& call, BenchLoop& loop, BenchSettings
     std::fflush(stdout);
     return call.fail("no request succeeded", node::kExitNo);
   }
-  // A run with --every is there to show a disturbance, so errors are part of its result.
-  return result->errors.empty() || settings.plan.part > 0 ? node::kExitDone : node::kExitNo;
+  return result->errors.empty() || settings.expects_errors ? node::kExitDone : node::kExitNo;
 }
 
 Result<BenchOutput> compare_local_clusters(BenchLoop& loop, BenchSettings& settings) {
@@ -177,6 +182,7 @@ Result<BenchOutput> compare_local_clusters(BenchLoop& loop, BenchSettings& setti
   const BenchProgress progress = [](const std::string& line) {
     std::fprintf(stderr, "%s\n", line.c_str());
   };
+  if (settings.plan.app != nullptr) return compare_app(loop, settings, progress);
   if (settings.plan.grow) return compare_growth(loop, settings, progress);
   if (!settings.loads.empty()) return compare_loads(loop, settings, progress);
   const Result<BenchSweep> sweep = run_bench_sweep(loop, settings, progress);
@@ -257,9 +263,23 @@ the bytes written to disk, and the memory at its peak and after --idle.
 
   capstan bench --compare --grow --leader --against capstan=old/capstan
 
-Exit code: 0 measured, 1 requests failed, 2 invalid flags or a missing peer,
-5 the comparison could not run, 7 unreachable, 8 login refused. With --every,
-failed requests give 1 only if none succeeded.
+--app runs the sustained load of an application on one node, checks the replies
+and prints the trend. It uses new keys below --key-prefix and then deletes them.
+Its defaults are --clients=16 --inflight=16 --keys=100000 --duration=1m.
+
+  sessions     GETEX (80%), SET with a TTL, and DEL
+  queue        LPUSH, RPOPLPUSH and LREM, with a backlog of --keys jobs
+  leaderboard  ZINCRBY, and reads (50%) of scores, ranks and the top ten
+  kubernetes   conditional updates of 2,000 bytes, watches, and reads (30%)
+               with paged lists; requires CP mode or etcd
+
+  capstan bench --app queue --rate 5000 --duration 10m
+  capstan bench --app sessions --compare --against redis
+
+Exit code: 0 measured, 1 requests failed or replies were wrong, 2 invalid flags
+or a missing peer, 5 the comparison could not run, 7 unreachable, 8 login
+refused. With --every and without --app, failed requests give 1 only if none
+succeeded.
 )"};
 
 }  // namespace capstan::lab

@@ -40,6 +40,7 @@ struct Call {
   bool left = false;    // its end is with the kernel or on its way there
   Micros deadline = 0;  // monotonic; 0: none
   GrpcCallback done;
+  GrpcWatcher watcher;  // set for a watch
   std::optional<WaitingCalls::iterator> waiting;
   std::string out;       // the request
   std::size_t sent = 0;  // of out
@@ -97,6 +98,11 @@ GrpcReply reply_of(Call& call) {
   if (reply.reason == Reason::kNone) reply.reason = reason_of_etcd_text(reply.message);
   reply.outcome = outcome_of(call, reply.reason);
   if (call.status != 0) return reply;
+  if (call.watcher) {
+    reply.outcome = Outcome::kFailed;
+    reply.message = "the server closed the stream";
+    return reply;
+  }
   const ByteView in = call.in;
   const bool whole =
       in.size() >= kGrpcPrefixBytes && parse_grpc_prefix(in).length == in.size() - kGrpcPrefixBytes;
@@ -124,6 +130,12 @@ class GrpcClientImpl final : public GrpcClient, public StreamEvents, public Turn
   void delete_range(const DeleteRangeRequest& request, GrpcCallOptions options,
                     GrpcCallback done) override {
     start(GrpcMethod::kDeleteRange, request, std::move(options), std::move(done));
+  }
+  void txn(const TxnRequest& request, GrpcCallOptions options, GrpcCallback done) override {
+    start(GrpcMethod::kTxn, request, std::move(options), std::move(done));
+  }
+  void watch(const WatchRequest& request, GrpcWatcher watcher) override {
+    start(GrpcMethod::kWatch, request, {}, watcher, watcher);
   }
   void set_token(std::string token) override { token_ = std::move(token); }
   void set_consistency(Consistency levels) override {
@@ -160,7 +172,9 @@ class GrpcClientImpl final : public GrpcClient, public StreamEvents, public Turn
   static int on_frame_sent(nghttp2_session*, const nghttp2_frame*, void* self);
 
   template <class Request>
-  void start(GrpcMethod method, const Request& request, GrpcCallOptions options, GrpcCallback done);
+  void start(GrpcMethod method, const Request& request, GrpcCallOptions options, GrpcCallback done,
+             const GrpcWatcher& watcher = nullptr);
+  void take_watch_responses(Call& call);
   void submit(Call& call, const GrpcCallOptions& options);
   bool has_room() const { return nghttp2_session_get_outbound_queue_size(h2_) < kQueuedFramesMax; }
   bool submit_waiting();
@@ -253,7 +267,7 @@ nghttp2_session_callbacks* GrpcClientImpl::callbacks() {
 
 template <class Request>
 void GrpcClientImpl::start(GrpcMethod method, const Request& request, GrpcCallOptions options,
-                           GrpcCallback done) {
+                           GrpcCallback done, const GrpcWatcher& watcher) {
   if (spare_.empty()) {
     calls_.push_back(std::make_unique<Call>());
     spare_.push_back(calls_.back().get());
@@ -262,6 +276,7 @@ void GrpcClientImpl::start(GrpcMethod method, const Request& request, GrpcCallOp
   spare_.pop_back();
   call.method = method;
   call.done = std::move(done);
+  if (watcher) call.watcher = watcher;
   call.place = live_.size();
   live_.push_back(&call);
   if (state_ == State::kClosed) {
@@ -344,6 +359,25 @@ void GrpcClientImpl::finish(Call& call, GrpcReply reply) {
   if (call.stream > 0) nghttp2_session_set_stream_user_data(h2_, call.stream, nullptr);
   call.clear();
   spare_.push_back(&call);
+}
+
+void GrpcClientImpl::take_watch_responses(Call& call) {
+  ByteView rest = call.in;
+  while (rest.size() >= kGrpcPrefixBytes) {
+    const std::size_t length = parse_grpc_prefix(rest).length;
+    if (rest.size() - kGrpcPrefixBytes < length) break;
+    GrpcReply reply;
+    if (!decode_etcd_reply(call.method, rest.substr(kGrpcPrefixBytes, length), reply)) {
+      reply.message = "the reply cannot be decoded";
+    }
+    if (reply.outcome != Outcome::kOk) {
+      nghttp2_submit_rst_stream(h2_, NGHTTP2_FLAG_NONE, call.stream, NGHTTP2_CANCEL);
+      return finish(call, std::move(reply));
+    }
+    finished_.emplace_back(call.watcher, std::move(reply));
+    rest.remove_prefix(kGrpcPrefixBytes + length);
+  }
+  call.in.erase(0, call.in.size() - rest.size());
 }
 
 void GrpcClientImpl::deliver() {
@@ -466,6 +500,7 @@ ssize_t GrpcClientImpl::read_request(nghttp2_session*, std::int32_t stream, std:
   std::memcpy(to, call->out.data() + call->sent, bytes);
   call->sent += bytes;
   if (call->sent == call->out.size()) *flags |= NGHTTP2_DATA_FLAG_EOF;
+  if (call->watcher) *flags |= NGHTTP2_DATA_FLAG_NO_END_STREAM;
   return static_cast<ssize_t>(bytes);
 }
 
@@ -509,6 +544,7 @@ int GrpcClientImpl::on_data(nghttp2_session* h2, std::uint8_t, std::int32_t stre
     return nghttp2_submit_rst_stream(h2, NGHTTP2_FLAG_NONE, stream, NGHTTP2_CANCEL);
   }
   call->in.append(reinterpret_cast<const char*>(data), bytes);
+  if (call->watcher) static_cast<GrpcClientImpl*>(self)->take_watch_responses(*call);
   return 0;
 }
 

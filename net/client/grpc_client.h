@@ -15,6 +15,7 @@
 
 #include "core/api/reply.h"
 #include "core/api/request.h"
+#include "core/api/watch.h"
 #include "core/util/time.h"
 #include "core/util/types.h"
 
@@ -37,8 +38,10 @@ struct GrpcReply {
   std::vector<KeyValue> kvs;  // range; prev_kv of a put
   std::int64_t count = 0;     // range: keys; delete: deleted
   Mode mode = Mode::kCp;  // of the keyspace that answered
+  bool succeeded = false;  // txn: the compares held
 };
 using GrpcCallback = std::move_only_function<void(GrpcReply)>;
+using GrpcWatcher = std::function<void(const GrpcReply&)>;
 
 struct GrpcCallOptions {
   Micros deadline = 0;     // from now; 0: none. Also sent as grpc-timeout
@@ -65,6 +68,11 @@ class GrpcClient {
   virtual void range(const RangeRequest& request, GrpcCallOptions options, GrpcCallback done) = 0;
   virtual void delete_range(const DeleteRangeRequest& request, GrpcCallOptions options,
                             GrpcCallback done) = 0;
+  // Supports compares of the mod revision, puts and ranges. `kvs` has the keys of all ranges.
+  virtual void txn(const TxnRequest& request, GrpcCallOptions options, GrpcCallback done) = 0;
+  // Opens a stream with one watch. `watcher` gets kOk for each response, with its events in `kvs`;
+  // a delete has the version 0. Its last call has another outcome and tells why the watch ended.
+  virtual void watch(const WatchRequest& request, GrpcWatcher watcher) = 0;
 
   // Sends this login token with all later calls.
   virtual void set_token(std::string token) = 0;

@@ -14,6 +14,8 @@ namespace capstan::net {
 void encode_etcd_request(const PutRequest& request, std::string& out);
 void encode_etcd_request(const RangeRequest& request, std::string& out);
 void encode_etcd_request(const DeleteRangeRequest& request, std::string& out);
+void encode_etcd_request(const TxnRequest& request, std::string& out);
+void encode_etcd_request(const WatchRequest& request, std::string& out);
 
 // Fills what the message holds (header, pairs, counts) into `reply`. False: not such a message.
 bool decode_etcd_reply(GrpcMethod method, ByteView protobuf, GrpcReply& reply);

@@ -27,6 +27,21 @@ class Instructions(unittest.TestCase):
     def test_a_nested_allocator_call_counts_once(self):
         self.assertEqual(instructions.read_profile(PROFILE), Cost(1234, 5))
 
+    def test_a_row_operation_counts_where_it_enters_the_table(self):
+        events = instructions.callgrind.count_events("""fn=(anonymous namespace)::serve()
+cfn=capstan::Table::get[abi:cxx11](capstan::Space) const
+calls=3 0
+cfn=capstan::Table::erase(capstan::Space)'2
+calls=4 0
+cfn=operator new[](unsigned long)
+calls=5 0
+fn=capstan::Table::get[abi:cxx11](capstan::Space) const
+cfn=capstan::Table::find_cached(capstan::Space) const
+calls=3 0
+totals: 9
+""")
+        self.assertEqual(events, {"instructions": 9, "lookups": 3, "writes": 4, "allocations": 5})
+
     def test_a_truncated_profile_is_an_error(self):
         self.assertRaises(ValueError, instructions.read_profile, PROFILE.split("totals")[0])
 
