@@ -49,6 +49,78 @@ void growth_checkpoint(benchmark::State& state) {
 }
 BENCHMARK(growth_checkpoint)->ArgName("runs")->DenseRange(0, 1)->Iterations(16)->UseRealTime();
 
+// Deletes 40% of 500,000 rows of 300 bytes in ten checkpoints, with the merges that become due.
+void growth_delete(benchmark::State& state) {
+  constexpr std::uint64_t kRows = 500'000, kDeletes = 20'000;
+  GrownStore store(0, false);
+  store.base->allow_runs({.tombstones = state.range(0) != 0});
+  Memtable rows;
+  const std::string value(300, 'v');
+  for (std::uint64_t i = 0; i < kRows; ++i) rows.set(Space::kNow, scattered_key(i), value);
+  CAPSTAN_ASSERT(store.base->commit(rows));
+  std::uint64_t deleted = 0;
+  for ([[maybe_unused]] auto iteration : state) {
+    rows.clear();
+    for (std::uint64_t i = 0; i < kDeletes; ++i) {
+      rows.set(Space::kNow, scattered_key(deleted++), std::nullopt);
+    }
+    CAPSTAN_ASSERT(store.base->commit(rows));
+    while (store.base->maintain(0).value() == 0) {
+    }
+  }
+  state.SetItemsProcessed(static_cast<std::int64_t>(deleted));
+}
+BENCHMARK(growth_delete)->ArgName("tombstones")->DenseRange(0, 1)->Iterations(10);
+
+// Pushes to and pops from 100 queues of 500 rows, among scattered deletes. It includes checkpoints.
+void growth_queue(benchmark::State& state) {
+  constexpr std::uint64_t kQueues = 100, kRows = 500 * kQueues;
+  GrownStore store(static_cast<int>(state.range(0)), true);
+  store.base->allow_runs({.tombstones = true});
+  Table table(*store.base);
+  const auto queue = [](std::uint64_t i) { return "queue/" + std::to_string(100 + i % kQueues); };
+  std::uint64_t pushed = 0;
+  const auto push = [&] {
+    table.put(Space::kNow, queue(pushed) + std::to_string(1'000'000'000 + pushed), "a job");
+    if (++pushed % 4 == 0) table.erase(Space::kNow, scattered_key(pushed));
+    if (pushed % kCheckpointRows != 0) return;
+    CAPSTAN_ASSERT(store.base->commit(*table.freeze()));
+    table.thaw_done();
+  };
+  while (pushed < kRows) push();
+  std::string head;
+  for ([[maybe_unused]] auto iteration : state) {
+    push();
+    table.scan(Space::kNow, queue(pushed), queue(pushed) + '~', [&head](ByteView key, ByteView) {
+      head = key;
+      return false;
+    });
+    table.erase(Space::kNow, head);
+  }
+}
+BENCHMARK(growth_queue)->ArgName("checkpoints")->Arg(0)->Arg(14)->Iterations(200'000);
+
+// Reads one of 100 collections of 100 rows, after ten puts of other keys. The rows are in the
+// memtable or in the backend.
+void growth_collection_scan(benchmark::State& state) {
+  const GrownStore store(14, true);
+  Table table(*store.base);
+  const auto name = [](std::uint64_t i) { return "hash/" + std::to_string(100 + i % 100); };
+  for (std::uint64_t i = 0; i < 10'000; ++i)
+    table.put(Space::kNow, name(i) + scattered_key(i), "v");
+  if (state.range(0) != 0) {
+    CAPSTAN_ASSERT(store.base->commit(*table.freeze()));
+    table.thaw_done();
+  }
+  Rng rng{1};
+  for ([[maybe_unused]] auto iteration : state) {
+    for (int i = 0; i < 10; ++i) table.put(Space::kNow, scattered_key(rng.next()), "v");
+    const std::string from = name(rng.next());
+    table.scan(Space::kNow, from, from + '~', [](ByteView, ByteView) { return true; });
+  }
+}
+BENCHMARK(growth_collection_scan)->ArgName("in_backend")->DenseRange(0, 1)->Iterations(20'000);
+
 void growth_get(benchmark::State& state) {
   const GrownStore store(30, state.range(0) != 0);
   const std::uint64_t first = state.range(1) != 0 ? 0 : store.keys;

@@ -79,12 +79,13 @@ using Amendment = std::function<Result<std::vector<Change>>(const BaseView& base
 
 // When the LMDB backend writes and merges sorted runs (core/storage/lmdb_writer.h).
 struct RunPolicy {
-  // Puts go to the tree if they dirty at most this much of it, or about their own size.
+  // Changes go to the tree if they dirty at most this much of it, or about their own size.
   std::uint64_t tree_bytes_min = std::uint64_t{8} << 20;
   std::size_t fan_in = 8;                             // runs of one level that start a merge
   std::uint64_t step_bytes = std::uint64_t{4} << 20;  // written by one transaction of a merge
   std::uint64_t filter_bytes_max = std::uint64_t{32} << 20;
   Micros quiet_time = 60 * kSecond;  // without a new run; then all runs move into the trees
+  bool tombstones = false;           // runs may hold deletes, which release 0.3.0 cannot read
 };
 
 // kFirstFrom finds the first row of a scan.
@@ -139,8 +140,10 @@ class Base {
   // keeper's thread.
   virtual void rest() {}
   // Returns all unused space to the file system, because the disk is nearly full. Runs on the
-  // thread that commits, and fails as commit() does.
-  virtual Status reclaim() { return {}; }
+  // thread that commits, and fails as commit() does. kDeletedRows first removes the deleted rows
+  // that wait for a merge, unless a view is open. That can cost a page for each of them.
+  enum class Reclaim : bool { kFreePages, kDeletedRows };
+  virtual Status reclaim(Reclaim) { return {}; }
 
   // What it takes on disk, and what of that the records take: the rest was freed and waits to be
   // used again or given back to the file system. Any thread.

@@ -419,7 +419,8 @@ bool DiskThread::Shared::base_fitted(const char* what, const Status& status) con
 
 void DiskThread::Shared::reclaim() {
   base_busy_since = micros_of(Clock::now());
-  base_fitted("reclaiming space", base.reclaim());
+  using enum Base::Reclaim;
+  base_fitted("reclaiming space", base.reclaim(space.writes_allowed() ? kFreePages : kDeletedRows));
   base_busy_since = 0;
 }
 
@@ -554,7 +555,7 @@ void DiskThread::amend(Amendment amendment, std::move_only_function<void()> done
 
 void DiskThread::defragment(std::move_only_function<void()> done) {
   const auto run = [&base = shared_->base] {
-    const Status reclaimed = base.reclaim();
+    const Status reclaimed = base.reclaim(Base::Reclaim::kDeletedRows);
     return reclaimed || reclaimed.error().code == ErrorCode::kNoSpace ? Status() : reclaimed;
   };
   shared_->queue_job(

@@ -42,6 +42,7 @@
 #include "core/storage/lmdb_writer.h"
 #include "core/storage/mapped_file.h"
 #include "core/storage/run_filter_builder.h"
+#include "core/storage/space_cursor.h"
 #include "core/util/check.h"
 #include "core/util/memory_limit.h"
 #include "core/util/thread_sanitizer.h"
@@ -56,6 +57,8 @@ constexpr std::size_t kSpaces = static_cast<std::size_t>(Space::kCount);
 constexpr std::uint64_t kMapBytesMin = 1ull << 20;
 constexpr std::size_t kBusyChanges = 4096;  // each may take a page: 16 MiB
 constexpr std::size_t kUnmapSlice = 16 * 1024 * 1024;
+constexpr Micros kPurgePollInterval = 250 * kMillisecond;
+constexpr std::uint64_t kPurgeStepBytesMin = 256 * 1024;
 
 // One opening of the file.
 struct Opened : Layout {
@@ -114,7 +117,7 @@ class LmdbBase final : public Base {
   Result<std::optional<Micros>> maintain(Micros now) override;
   void let_go() const override;
   void rest() override;
-  Status reclaim() override;
+  Status reclaim(Reclaim scope) override;
   std::uint64_t bytes_used() const override {
     const std::scoped_lock lock(reading_lock_);
     return file_->space.bytes_allocated();
@@ -149,16 +152,26 @@ class LmdbBase final : public Base {
   Status clear(MDB_txn* txn, std::size_t generation);
   // Returns false if there was nothing to do.
   Result<bool> merge_step(bool into_trees);
+  // Leaves `ranges` unchanged if it fails.
+  Status purge_step(PurgeRanges& ranges, std::uint64_t step_bytes);
+  Result<bool> purge_for_scans();
+  Status purge_all();
+  void note_tombstones();
   Status catch_up_on_merges(std::uint64_t bytes_written);
   void follow(const RunManifest& manifest);
   std::optional<RunPolicy> policy() const {
     const std::scoped_lock lock(reading_lock_);
     return policy_;
   }
+  bool has_views() const {
+    const std::scoped_lock lock(reading_lock_);
+    return views_ > 0;
+  }
   // These two need the lock.
   Result<TxnReader> begin_reading() const;
   void end_reading() const;
-  // Needs a Reading.
+  // These two need a Reading.
+  Status run_scan(Space space, ByteView from, ByteView to, Way way, const Visitor& visit) const;
   void sample_read(Space space, ByteView key, Lookup lookup) const;
 
   std::string directory_;
@@ -173,6 +186,7 @@ class LmdbBase final : public Base {
   mutable std::jthread dropping_;
   mutable std::optional<TxnReader> reader_;
   mutable SortedGroups groups_;  // of reader_
+  mutable std::array<std::unique_ptr<SpaceCursor>, kSpaces> idle_cursors_;  // of reader_
   mutable int reading_ = 0;  // scans nest: a visitor may read
   mutable ColdLookups lookups_;
   std::optional<RunPolicy> policy_;
@@ -180,8 +194,11 @@ class LmdbBase final : public Base {
   std::atomic<std::uint64_t> last_commit_ = 0;
 
   RunFilters filters_;
+  mutable PurgeQueue purge_queue_;
   // Only the thread that commits uses the remaining members.
   RunFilterBuilder filter_builder_;
+  PurgeRanges scanned_;   // taken from purge_queue_
+  PurgeRanges unpurged_;  // no key outside them has a tombstone as its newest record
   std::size_t runs_per_space_ = 0;     // at most
   std::optional<Micros> last_run_at_;  // reset by a commit that writes a run
   std::uint64_t last_commit_bytes_ = 0;
@@ -226,7 +243,8 @@ class LmdbView final : public BaseView {
   }
   Status scan(Space space, ByteView from, const Visitor& visit) const override {
     const Inside inside(base_.directory_.c_str());
-    return reader_.scan({space, from, {}, Way::kUp, visit, &groups_});
+    SpaceCursor cursor(reader_, space);
+    return lmdb::run({space, from, {}, Way::kUp, visit, &groups_}, cursor);
   }
 
  private:
@@ -253,6 +271,7 @@ Result<std::unique_ptr<Base>> LmdbBase::open(const std::string& directory,
     const Reading reading(*base);
     if (!reading.status()) return std::unexpected(reading.status().error());
   }
+  if (base->reader_->format() >= kFormatWithTombstones) base->note_tombstones();
   const RunManifest manifest = base->reader_->manifest();
   base->follow(manifest);
   return base;
@@ -308,7 +327,7 @@ bool LmdbBase::grow_map() {
 bool LmdbBase::reopen(std::uint64_t map_bytes_min) {
   // The new environment would punch out the freed pages that a view still reads. A view that opens
   // after this check sees the latest commit, so it needs none of them.
-  if (const std::scoped_lock lock(reading_lock_); views_ > 0) return false;
+  if (has_views()) return false;
   Result<std::unique_ptr<Opened>> fresh = open_file(map_bytes_min);
   if (!fresh || !set_up(**fresh, Staged::kKept)) return false;
   std::jthread dropping;
@@ -357,10 +376,10 @@ Status LmdbBase::set_up(Opened& file, Staged staged) {
        {stored("format", format), stored("generation", live), stored("salt", file.salt)}) {
     if (code != 0) return failed("facts", code);
   }
-  if (format > kFormatWithRuns) {
+  if (format > kFormatWithTombstones) {
     return fail(ErrorCode::kMismatch, "base.lmdb: format " + std::to_string(format) +
                                           ", but this version supports formats up to " +
-                                          std::to_string(kFormatWithRuns));
+                                          std::to_string(kFormatWithTombstones));
   }
   for (std::size_t generation = 0; generation < 2; ++generation) {
     for (std::size_t space = 0; space < kSpaces; ++space) {
@@ -407,6 +426,7 @@ Result<TxnReader> LmdbBase::begin_reading() const {
 
 void LmdbBase::end_reading() const {
   CAPSTAN_ASSERT(reading_ == 0);
+  idle_cursors_ = {};
   if (reader_) mdb_txn_abort(reader_->txn());
   reader_.reset();
   groups_ = {};
@@ -444,17 +464,27 @@ Result<std::optional<std::string>> LmdbBase::get(Space space, ByteView key) cons
   return std::string(row->value);
 }
 
+// The scan takes the cursor, because its visitor may start another scan.
+Status LmdbBase::run_scan(Space space, ByteView from, ByteView to, Way way,
+                          const Visitor& visit) const {
+  std::unique_ptr<SpaceCursor>& idle = idle_cursors_[std::to_underlying(space)];
+  auto cursor = idle ? std::move(idle) : std::make_unique<SpaceCursor>(*reader_, space);
+  Status scanned = lmdb::run({space, from, to, way, visit, &groups_, &purge_queue_}, *cursor);
+  if (scanned) idle = std::move(cursor);
+  return scanned;
+}
+
 Status LmdbBase::scan(Space space, ByteView from, ByteView to, const Visitor& visit) const {
   const Reading reading(*this);
   if (!reading.status()) return reading.status();
   sample_read(space, from, Lookup::kFirstFrom);
-  return reader_->scan({space, from, to, Way::kUp, visit, &groups_});
+  return run_scan(space, from, to, Way::kUp, visit);
 }
 
 Status LmdbBase::scan_back(Space space, ByteView from, ByteView to, const Visitor& visit) const {
   const Reading reading(*this);
   if (!reading.status()) return reading.status();
-  return reader_->scan({space, from, to, Way::kDown, visit, &groups_});
+  return run_scan(space, from, to, Way::kDown, visit);
 }
 
 Result<std::unique_ptr<BaseView>> LmdbBase::view() const {
@@ -505,6 +535,7 @@ Status LmdbBase::transact_once(const Work& work) {
 
 void LmdbBase::follow(const RunManifest& manifest) {
   runs_per_space_ = manifest.runs_per_space_max();
+  if (runs_per_space_ == 0) unpurged_.clear();
   filters_.keep_if([&](std::uint64_t id) {
     const std::optional<Space> tree = RunFilters::tree_of(id);
     return tree ? !manifest.of(*tree).empty() : manifest.find(id) != nullptr;
@@ -524,6 +555,7 @@ Status LmdbBase::write(Generation to, const ChangeSource& changes) {
     Status written = writer.write(changes, policy);
     last_commit_bytes_ = writer.bytes_written();
     if (writer.wrote_run()) last_run_at_.reset();
+    if (writer.wrote_tombstones()) note_tombstones();
     return written;
   });
 }
@@ -532,6 +564,10 @@ Status LmdbBase::write(Generation to, const ChangeSource& changes) {
 Status LmdbBase::catch_up_on_merges(std::uint64_t bytes_written) {
   constexpr std::size_t kLevels = 4;
   const RunPolicy rules = policy().value_or(RunPolicy());
+  if (const Result<bool> purged = purge_for_scans();
+      !purged && purged.error().code != ErrorCode::kNoSpace) {
+    return std::unexpected(purged.error());
+  }
   for (std::uint64_t steps = kLevels * (bytes_written / rules.step_bytes + 1);
        steps > 0 && runs_per_space_ > kLevels * rules.fan_in; --steps) {
     const Result<bool> merged = merge_step(false);
@@ -562,11 +598,50 @@ Result<std::optional<Micros>> LmdbBase::maintain(Micros now) {
   if (runs_per_space_ == 0) return std::nullopt;
   if (!last_run_at_) last_run_at_ = now;
   // A view pins the pages that a merge frees, so the file would grow.
-  if (const std::scoped_lock lock(reading_lock_); views_ > 0) return kSecond;
+  if (has_views()) return kSecond;
   const Micros wait = *last_run_at_ + policy().value_or(RunPolicy()).quiet_time - now;
+  const Result<bool> purged = purge_for_scans();
+  if (!purged) return std::unexpected(purged.error());
   const Result<bool> merged = merge_step(wait <= 0);
   if (!merged) return std::unexpected(merged.error());
-  return *merged ? 0 : wait;
+  if (*merged || *purged) return 0;
+  return unpurged_.empty() ? wait : std::min(wait, kPurgePollInterval);
+}
+
+void LmdbBase::note_tombstones() {
+  unpurged_.clear();
+  for (std::uint8_t space = 0; space < kSpaces; ++space) unpurged_.insert({Space{space}, {}, {}});
+}
+
+Status LmdbBase::purge_step(PurgeRanges& ranges, std::uint64_t step_bytes) {
+  PurgeRanges rest;
+  Status done = transact([&](const TxnReader&, TxnWriter& writer) {
+    rest = ranges;
+    return writer.purge(rest, step_bytes);
+  });
+  if (done) ranges = std::move(rest);
+  return done;
+}
+
+// Returns false if there was nothing to do.
+Result<bool> LmdbBase::purge_for_scans() {
+  if (scanned_.empty()) scanned_ = purge_queue_.take();
+  if (scanned_.empty()) return false;
+  const Status done = purge_step(scanned_, policy().value_or(RunPolicy()).step_bytes);
+  if (!done) return std::unexpected(done.error());
+  return true;
+}
+
+// A step needs free pages before it frees any, so the steps shrink on a full disk.
+Status LmdbBase::purge_all() {
+  std::uint64_t step_bytes = policy().value_or(RunPolicy()).step_bytes;
+  while (!unpurged_.empty() && !has_views()) {
+    Status done = purge_step(unpurged_, step_bytes);
+    if (done) continue;
+    if (done.error().code != ErrorCode::kNoSpace || step_bytes <= kPurgeStepBytesMin) return done;
+    step_bytes /= 4;
+  }
+  return {};
 }
 
 Status LmdbBase::set_live(MDB_txn* txn, std::uint64_t generation) {
@@ -597,9 +672,11 @@ Status LmdbBase::drop_staged() {
 }
 
 // Freed pages stay reserved for two more commits, so this makes two that change nothing.
-Status LmdbBase::reclaim() {
+Status LmdbBase::reclaim(Reclaim scope) {
   const Inside inside(directory_.c_str());
-  if (!file_->space.worth_reclaiming()) return {};
+  Status purged = scope == Reclaim::kDeletedRows ? purge_all() : Status();
+  if (!purged && purged.error().code != ErrorCode::kNoSpace) return purged;
+  if (!file_->space.worth_reclaiming()) return purged;
   Status done;
   for (int i = 0; i < 2 && done; ++i) {
     done = transact([this](const TxnReader& before, TxnWriter&) {
@@ -607,7 +684,7 @@ Status LmdbBase::reclaim() {
     });
   }
   if (done || done.error().code == ErrorCode::kNoSpace) file_->space.reclaim();
-  return done;
+  return done ? purged : done;
 }
 
 }  // namespace

@@ -1,77 +1,10 @@
 #include "core/storage/lmdb_reader.h"
 
-#include <algorithm>
 #include <cstring>
-#include <deque>
-#include <list>
 #include <utility>
 
 namespace capstan::lmdb {
 namespace {
-
-// Presents several cursors as one. If they share a key, the one that was added first wins.
-class MergedCursor final : public RecordCursor {
- public:
-  void add(RecordCursor& source) { sources_.push_back(&source); }
-
-  int seek(Way way, ByteView bound) override {
-    way_ = way;
-    queue_.clear();
-    for (std::size_t source = 0; source < sources_.size(); ++source) {
-      if (const int code = enqueue(source, sources_[source]->seek(way, bound)); code != 0) {
-        return code;
-      }
-    }
-    return show();
-  }
-
-  int next() override {
-    while (!queue_.empty() && sources_[queue_.back()]->key() == key()) {
-      const std::size_t source = queue_.back();
-      queue_.pop_back();
-      if (const int code = enqueue(source, sources_[source]->next()); code != 0) return code;
-    }
-    return show();
-  }
-
- private:
-  int enqueue(std::size_t source, int code) {
-    if (code != 0) return code == MDB_NOTFOUND ? 0 : code;
-    const auto comes_later = [this](std::size_t a, std::size_t b) {
-      const int order = sources_[a]->key().compare(sources_[b]->key());
-      return order == 0 ? a > b : (order > 0) == (way_ == Way::kUp);
-    };
-    queue_.insert(std::ranges::lower_bound(queue_, source, comes_later), source);
-    return 0;
-  }
-
-  int show() {
-    if (queue_.empty()) return MDB_NOTFOUND;
-    set(sources_[queue_.back()]->key(), sources_[queue_.back()]->record());
-    return 0;
-  }
-
-  std::vector<RecordCursor*> sources_;
-  std::vector<std::size_t> queue_;  // the sources that have a record; the next one is last
-  Way way_ = Way::kUp;
-};
-
-class ReadAheadCursor final : public RecordCursor {
- public:
-  ReadAheadCursor(RecordCursor& source, ReadAhead ahead) : source_(source), ahead_(ahead) {}
-  int seek(Way way, ByteView bound) override { return moved(source_.seek(way, bound)); }
-  int next() override { return moved(source_.next()); }
-
- private:
-  int moved(int code) {
-    set(source_.key(), source_.record());
-    if (code == 0) ahead_.advance(key(), key().size() + record().size());
-    return code;
-  }
-
-  RecordCursor& source_;
-  ReadAhead ahead_;
-};
 
 // Returns `invalid` if the value has the wrong size.
 template <class Number>
@@ -83,14 +16,12 @@ Result<Number> read_number(MDB_txn* txn, MDB_dbi main, const char* name, Number 
   return number;
 }
 
-Result<RunManifest> read_run_manifest(MDB_txn* txn, const Layout& layout) {
+Result<RunManifest> read_run_manifest(MDB_txn* txn, const Layout& layout, std::uint32_t format) {
   MDB_val key = val(kRunManifestKey), value{};
   const int code = mdb_get(txn, layout.main, &key, &value);
   if (code == 0 && layout.runs) return RunManifest::decode(bytes_of(value));
   if (code != 0 && code != MDB_NOTFOUND) return failed("manifest", code);
-  const Result<std::uint32_t> format = read_number(txn, layout.main, "format", kFormatWithoutRuns);
-  if (!format) return std::unexpected(format.error());
-  if (code == MDB_NOTFOUND && *format != kFormatWithRuns) return RunManifest();
+  if (code == MDB_NOTFOUND && format < kFormatWithRuns) return RunManifest();
   return fail(ErrorCode::kCorrupt, "base.lmdb: the sorted runs or their manifest are missing");
 }
 
@@ -106,7 +37,10 @@ Result<TxnReader> TxnReader::open(MDB_txn* txn, const Layout& layout, const RunF
   if (!live) return std::unexpected(live.error());
   if (*live > 1) return fail(ErrorCode::kCorrupt, "base.lmdb: invalid generation");
   reader.live_ = *live;
-  Result<RunManifest> manifest = read_run_manifest(txn, layout);
+  const Result<std::uint32_t> format = read_number(txn, layout.main, "format", kFormatWithoutRuns);
+  if (!format) return std::unexpected(format.error());
+  reader.format_ = *format;
+  Result<RunManifest> manifest = read_run_manifest(txn, layout, *format);
   if (!manifest) return std::unexpected(manifest.error());
   reader.manifest_ = *std::move(manifest);
   for (std::size_t space = 0; space < reader.filters_.size(); ++space) {
@@ -140,30 +74,14 @@ bool TxnReader::tree_may_hold(Space space, ByteView stored_key) const {
 }
 
 int TxnReader::find(Space space, ByteView stored_key, ByteView& record) const {
-  if (const int code = find_in_runs(space, stored_key, record); code != MDB_NOTFOUND) return code;
+  if (const int code = find_in_runs(space, stored_key, record); code != MDB_NOTFOUND) {
+    return code == 0 && record.empty() ? MDB_NOTFOUND : code;
+  }
   if (!tree_may_hold(space, stored_key)) return MDB_NOTFOUND;
   MDB_val key = val(stored_key), value{};
   const int code = mdb_get(txn_, tree(space), &key, &value);
   record = bytes_of(value);
   return code;
-}
-
-Status TxnReader::scan(const Scan& scan) const {
-  std::list<ReadAheadCursor> wrappers;
-  const auto reading_ahead = [&](RecordCursor& cursor, std::uint64_t source) -> RecordCursor& {
-    if (!layout_->exceeds_memory || scan.way == Way::kDown) return cursor;
-    return wrappers.emplace_back(cursor, ReadAhead(*this, scan.space, source));
-  };
-  TreeCursor tree_cursor(txn_, tree(scan.space));
-  RecordCursor& of_tree = reading_ahead(tree_cursor, RunInfo::kTree);
-  if (manifest_.of(scan.space).empty()) return lmdb::run(scan, of_tree);
-  std::deque<RunCursor> of_runs;
-  MergedCursor merged;
-  for (const RunInfo& info : manifest_.of(scan.space)) {
-    merged.add(reading_ahead(of_runs.emplace_back(run(scan.space, info.id)), info.id));
-  }
-  merged.add(of_tree);
-  return lmdb::run(scan, merged);
 }
 
 // The main database holds an MDB_db under the name of each database. A commit updates it.

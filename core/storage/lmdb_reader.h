@@ -1,6 +1,6 @@
 // Reads the rows that one LMDB transaction sees. A space consists of a tree and of sorted runs
 // (core/storage/sorted_run.h). The newest run that has a key holds its value, and otherwise the
-// tree does. Runs hold no deletes.
+// tree does. A tombstone in that run means that the key has no row.
 #pragma once
 
 #include <array>
@@ -20,7 +20,8 @@
 
 namespace capstan::lmdb {
 
-inline constexpr std::uint32_t kFormatWithoutRuns = 1, kFormatWithRuns = 2;
+inline constexpr std::uint32_t kFormatWithoutRuns = 1, kFormatWithRuns = 2,
+                               kFormatWithTombstones = 3;
 inline constexpr ByteView kRunManifestKey = "manifest";
 
 // The databases of one opening of the file.
@@ -46,8 +47,8 @@ class TxnReader {
 
   // Sets `record`. Returns an LMDB error code, such as MDB_NOTFOUND, or kBadBlock.
   int find(Space space, ByteView stored_key, ByteView& record) const;
+  // Also finds a tombstone.
   int find_in_runs(Space space, ByteView stored_key, ByteView& record) const;
-  Status scan(const Scan& scan) const;
 
   // These four see the last commit, and never wait for the disk.
   bool is_empty(Space space) const {
@@ -61,6 +62,7 @@ class TxnReader {
 
   MDB_txn* txn() const { return txn_; }
   const Layout& layout() const { return *layout_; }
+  std::uint32_t format() const { return format_; }
   std::size_t live_generation() const { return live_; }
   MDB_dbi tree(Space space) const { return layout_->generations[live_][std::to_underlying(space)]; }
   RunRef run(Space space, std::uint64_t id) const { return {txn_, *layout_->runs, space, id}; }
@@ -79,6 +81,7 @@ class TxnReader {
 
   MDB_txn* txn_;
   const Layout* layout_;
+  std::uint32_t format_ = kFormatWithoutRuns;
   std::size_t live_ = 0;
   RunManifest manifest_;
   std::array<Filters, static_cast<std::size_t>(Space::kCount)> filters_;
@@ -93,6 +96,7 @@ class ReadAhead {
   ReadAhead(const TxnReader& reader, Space space, std::uint64_t source)
       : reader_(reader), space_(space), source_(source) {}
 
+  void restart() { due_ = passed_ + kFirstBytes; }
   // The pass has moved over `bytes`, and has reached this key.
   void advance(ByteView stored_key, std::size_t bytes) {
     passed_ += bytes;
@@ -102,10 +106,12 @@ class ReadAhead {
   }
 
  private:
+  static constexpr std::uint64_t kFirstBytes = 8192;  // most scans end sooner
+
   const TxnReader& reader_;
   Space space_;
   std::uint64_t source_;
-  std::uint64_t passed_ = 0, due_ = 8192;  // most scans end sooner
+  std::uint64_t passed_ = 0, due_ = kFirstBytes;
 };
 
 }  // namespace capstan::lmdb

@@ -1,6 +1,6 @@
 // The layout of base.lmdb (notation: core/util/coding.h).
 //
-// The main database holds `format` (u32, 1 or 2), `generation` (u64, 0 or 1) and `salt` (8 bytes).
+// The main database holds `format` (u32, 1 to 3), `generation` (u64, 0 or 1) and `salt` (8 bytes).
 // The two generations use sub-databases `a.0` to `a.10` and `b.0` to `b.10`. A snapshot is staged
 // in the inactive generation and activated in one transaction. From 0, the sub-databases are
 // `meta`, `now`, `gone`, `history`, `requests`, `cell`, `conflict`, `lease`, `lease key`, `tally`
@@ -20,6 +20,8 @@
 #include <utility>
 #include <vector>
 
+#include "core/storage/purge_queue.h"
+
 namespace capstan::lmdb {
 namespace {
 
@@ -32,14 +34,19 @@ class Walk {
         to_(scan.to),
         way_(scan.way),
         visit_(scan.visit),
-        kept_(scan.kept) {}
+        kept_(scan.kept),
+        purges_(scan.purges) {}
 
   Status run(RecordCursor& cursor) {
     if (!to_.empty() && from_ >= to_) return {};
     int code = way_ == Way::kUp ? first_up(cursor) : first_down(cursor);
     while (code == 0 && more_) {
       if (outside(cursor.key())) return {};
-      if (Status taken = take(cursor, code); !taken) return taken;
+      if (cursor.at_tombstone()) {
+        code = skip_tombstones(cursor);
+      } else if (Status taken = take(cursor, code); !taken) {
+        return taken;
+      }
     }
     if (code != 0 && code != MDB_NOTFOUND) return failed("scan", code);
     return {};
@@ -48,8 +55,9 @@ class Walk {
  private:
   int first_up(RecordCursor& cursor) { return cursor.seek(Way::kUp, from_.substr(0, kPrefix)); }
   int first_down(RecordCursor& cursor) {
+    if (to_.size() <= kPrefix) return cursor.seek(Way::kDown, to_);
     std::string bound(to_.substr(0, kPrefix));
-    if (to_.size() > kPrefix) bound.append(sizeof(Hash128) + 1, '\xff');  // above its whole group
+    bound.append(sizeof(Hash128) + 1, '\xff');  // above its whole group
     return cursor.seek(Way::kDown, bound);
   }
 
@@ -57,14 +65,30 @@ class Walk {
   bool outside(ByteView stored) const {
     const ByteView prefix = stored.substr(0, kPrefix);
     if (way_ == Way::kUp) return !to_.empty() && prefix >= to_;
-    return prefix < from_.substr(0, kPrefix) || (stored.size() <= kPrefix && stored < from_);
+    return stored.size() <= kPrefix ? stored < from_ : prefix < from_.substr(0, kPrefix);
+  }
+
+  int skip_tombstones(RecordCursor& cursor) const {
+    const ByteView first = cursor.key();
+    ByteView last;
+    std::size_t count = 0;
+    int code = 0;
+    for (; code == 0 && cursor.at_tombstone() && !outside(cursor.key()); code = cursor.next()) {
+      last = cursor.key();
+      ++count;
+    }
+    if (purges_ != nullptr && count >= PurgeQueue::kTombstonesMin) {
+      const auto [low, high] = std::minmax(first, last);
+      purges_->add({space_, std::string(low), std::string(high)});
+    }
+    return code;
   }
 
   // Shows the record under the cursor, or its whole group, and moves on.
   Status take(RecordCursor& cursor, int& code) {
     if (cursor.key().size() <= kPrefix) {
       if (Status shown = show_record(cursor); !shown) return shown;
-      code = cursor.next();
+      if (more_) code = cursor.next();
       return {};
     }
     const ByteView prefix = cursor.key().substr(0, kPrefix);
@@ -99,12 +123,14 @@ class Walk {
   Status show_record(const RecordCursor& cursor) {
     Result<Row> row = row_of(space_, cursor.key(), cursor.record());
     if (!row) return std::unexpected(row.error());
-    show(*row);
+    // After the first row in the range, only the far bound matters, and outside() has checked it.
+    entered_ = entered_ || is_inside(row->key);
+    if (entered_) more_ = visit_(row->key, row->value);
     return {};
   }
+  bool is_inside(ByteView key) const { return key >= from_ && (to_.empty() || key < to_); }
   void show(const Row& row) {
-    const bool inside = row.key >= from_ && (to_.empty() || row.key < to_);
-    if (more_ && inside) more_ = visit_(row.key, row.value);
+    if (more_ && is_inside(row.key)) more_ = visit_(row.key, row.value);
   }
 
   Space space_;
@@ -112,7 +138,8 @@ class Walk {
   Way way_;
   const Visitor& visit_;
   SortedGroups* kept_;
-  bool more_ = true;
+  PurgeQueue* purges_;
+  bool more_ = true, entered_ = false;
 };
 
 }  // namespace

@@ -13,6 +13,7 @@
 #include <lmdb.h>
 
 #include <array>
+#include <bit>
 #include <cstdint>
 #include <cstring>
 #include <memory>
@@ -28,6 +29,12 @@ namespace capstan::lmdb {
 inline constexpr std::size_t kPrefix = 480;
 inline constexpr std::size_t kStoredMax = kPrefix + sizeof(Hash128);
 static_assert(kStoredMax + 1 <= 511, "LMDB's own limit, with room for a bound above a group");
+
+// For estimates of the pages that a transaction dirties.
+inline constexpr std::uint64_t kAssumedPageBytes = 4096;
+inline std::uintptr_t page_of(const void* address) {
+  return std::bit_cast<std::uintptr_t>(address) / kAssumedPageBytes;
+}
 
 // Joins LMDB's error codes: a block of a sorted run fails its checksum or contradicts the manifest.
 inline constexpr int kBadBlock = MDB_KEYEXIST - 1;
@@ -126,15 +133,19 @@ class RecordCursor {
   virtual int next() = 0;
   ByteView key() const { return key_; }
   ByteView record() const { return record_; }
+  // Only a run has tombstones. An empty record in a tree is corrupted.
+  bool at_tombstone() const { return at_tombstone_; }
 
  protected:
-  void set(ByteView key, ByteView record) {
+  void set(ByteView key, ByteView record, bool at_tombstone = false) {
     key_ = key;
     record_ = record;
+    at_tombstone_ = at_tombstone;
   }
 
  private:
   ByteView key_, record_;
+  bool at_tombstone_ = false;
 };
 
 class TreeCursor final : public RecordCursor {
@@ -163,6 +174,8 @@ struct SortedGroup {
 using SortedGroups =
     std::array<std::shared_ptr<const SortedGroup>, static_cast<std::size_t>(Space::kCount)>;
 
+class PurgeQueue;  // core/storage/purge_queue.h
+
 // One range scan. The rows are views into the map and live as long as the read transaction.
 struct Scan {
   Space space;
@@ -171,6 +184,8 @@ struct Scan {
   const Visitor& visit;
   // If set, consecutive scans within one group read and sort it only once.
   SortedGroups* kept = nullptr;
+  // If set, it receives the long sequences of tombstones that the scan passes.
+  PurgeQueue* purges = nullptr;
 };
 Status run(const Scan& scan, RecordCursor& cursor);
 

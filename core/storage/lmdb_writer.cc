@@ -1,24 +1,20 @@
 #include "core/storage/lmdb_writer.h"
 
 #include <algorithm>
-#include <bit>
 #include <deque>
 #include <memory>
 #include <string>
 #include <utility>
 #include <vector>
 
+#include "core/storage/space_cursor.h"
+#include "core/storage/write_plan.h"
 #include "core/util/coding.h"
 
 namespace capstan::lmdb {
 namespace {
 
-constexpr std::uint64_t kAssumedPageBytes = 4096;
-constexpr std::size_t kPrefetchDistance = 8, kDiskReadDistance = 64;  // in changes
-
-std::uintptr_t page_of(const void* address) {
-  return std::bit_cast<std::uintptr_t>(address) / kAssumedPageBytes;
-}
+constexpr std::size_t kPrefetchDistance = 8;  // in changes
 
 // Changes one tree. Keys that follow its last key are appended without a search.
 class TreeWriter {
@@ -35,23 +31,37 @@ class TreeWriter {
     return code;
   }
 
+  int put(const RunEntry& entry) {
+    MDB_val record{entry.record.size(), nullptr};
+    const int code = reserve(entry.key, record);
+    if (code == 0) entry.record.copy(static_cast<char*>(record.mv_data), entry.record.size());
+    return code;
+  }
+
+  // An absent key is no error.
+  int erase(ByteView stored_key) {
+    if (const int code = prepare(stored_key); code != 0 || appending_) return code;
+    MDB_val key = val(stored_key), record{};
+    const int code = mdb_cursor_get(cursor_.get(), &key, &record, MDB_SET_KEY);
+    if (code != 0) return code == MDB_NOTFOUND ? 0 : code;
+    erased_bytes_ += key.mv_size + record.mv_size;
+    // A page can count twice, because its first change moves it.
+    if (std::exchange(last_page_, page_of(key.mv_data)) != last_page_) ++pages_;
+    return mdb_cursor_del(cursor_.get(), 0);
+  }
+
   int apply(const ChangeRef& change, const StoredKey& stored) {
-    if (change.value) {
-      MDB_val record{record_bytes(change.key, *change.value), nullptr};
-      const int code = reserve(stored.view(), record);
-      if (code == 0) fill_record(change, static_cast<char*>(record.mv_data));
-      return code;
-    }
-    if (const int code = prepare(stored.view()); code != 0 || appending_) return code;
-    MDB_val key = val(stored.view());
-    const int code = mdb_cursor_get(cursor_.get(), &key, nullptr, MDB_SET);
-    if (code == MDB_NOTFOUND) return 0;
-    return code != 0 ? code : mdb_cursor_del(cursor_.get(), 0);
+    if (!change.value) return erase(stored.view());
+    MDB_val record{record_bytes(change.key, *change.value), nullptr};
+    const int code = reserve(stored.view(), record);
+    if (code == 0) fill_record(change, static_cast<char*>(record.mv_data));
+    return code;
   }
 
   bool is_appending() const { return appending_; }
-  // An estimate of the bytes that the puts have dirtied.
+  // An estimate of the bytes that the changes have dirtied.
   std::uint64_t dirty_bytes() const { return pages_ * kAssumedPageBytes; }
+  std::uint64_t erased_bytes() const { return erased_bytes_; }
 
  private:
   int prepare(ByteView stored_key) {
@@ -67,22 +77,8 @@ class TreeWriter {
   Cursor cursor_;
   bool prepared_ = false, appending_ = false;
   std::uintptr_t last_page_ = 0;
-  std::uint64_t pages_ = 0;
+  std::uint64_t pages_ = 0, erased_bytes_ = 0;
 };
-
-bool fits_into_run(const ChangeRef& change) {
-  return change.value && record_bytes(change.key, *change.value) <= kRunRecordBytesMax;
-}
-
-// Starts to read the pages that hold the old row, so that several reads overlap.
-void read_old_row(const TxnReader& reader, const ChangeRef& change) {
-  if (!reader.layout().exceeds_memory) return;
-  const StoredKey key(change.key, reader.layout().salt);
-  for (FileExtent pages : reader.missing_pages(change.space, key.view(), Lookup::kExact)) {
-    pages.bytes = reader.layout().page_bytes;  // LMDB reads only the header of a large value
-    reader.start_reading(pages);
-  }
-}
 
 std::uint64_t filter_bytes(const RunManifest& manifest) {
   std::uint64_t bytes = 0;
@@ -167,13 +163,15 @@ class MergeInputs {
 
 int move_into_tree(MergeInputs& inputs, TreeWriter& tree, ReadAhead ahead,
                    std::uint64_t step_bytes) {
-  while (!inputs.empty() && tree.dirty_bytes() < step_bytes) {
+  // A tombstone whose key is not in the tree dirties nothing, so the input is limited too.
+  for (std::uint64_t read = 0;
+       !inputs.empty() && std::max(read, tree.dirty_bytes()) < step_bytes;) {
     const RunEntry& entry = inputs.front();
-    MDB_val record{entry.record.size(), nullptr};
     const std::uint64_t dirty_before = tree.dirty_bytes();
-    if (const int code = tree.reserve(entry.key, record); code != 0) return code;
+    const int moved = entry.is_tombstone() ? tree.erase(entry.key) : tree.put(entry);
+    if (moved != 0) return moved;
     ahead.advance(entry.key, tree.dirty_bytes() - dirty_before);
-    entry.record.copy(static_cast<char*>(record.mv_data), entry.record.size());
+    read += entry.bytes();
     if (const int code = inputs.pop(); code != 0) return code;
   }
   return 0;
@@ -194,6 +192,33 @@ int move_into_run(MergeInputs& inputs, const RunRef& run, RunInfo& info, RunFilt
   }
   for (const std::uint64_t hash : hashes) filter.add(hash);
   return output.finish();
+}
+
+// Takes the ranges of one space from the front of `ranges`, and lists the keys whose newest record
+// is a tombstone.
+int find_tombstones(const TxnReader& reader, Space space, PurgeRanges& ranges,
+                    std::uint64_t step_bytes, std::vector<std::string>& keys) {
+  constexpr std::uint64_t kAdjacentKeysPerPage = 16;
+  SpaceCursor cursor(reader, space, SpaceCursor::Sources::kRuns);
+  std::uint64_t cost = 0;
+  while (cost < step_bytes && !ranges.empty() && ranges.begin()->space == space) {
+    PurgeRange range = std::move(ranges.extract(ranges.begin()).value());
+    // A range with an end comes from a scan, which has found no row between its tombstones.
+    const std::uint64_t key_cost =
+        kAssumedPageBytes / (range.last.empty() ? 1 : kAdjacentKeysPerPage);
+    if (!keys.empty()) range.first = std::max(range.first, keys.back() + '\0');
+    int code = cursor.seek(Way::kUp, range.first);
+    for (; code == 0 && (range.last.empty() || cursor.key() <= range.last); code = cursor.next()) {
+      if (cost >= step_bytes) {
+        ranges.insert({space, std::string(cursor.key()), range.last});
+        return 0;
+      }
+      if (cursor.at_tombstone()) keys.emplace_back(cursor.key());
+      cost += cursor.at_tombstone() ? key_cost : cursor.record().size();
+    }
+    if (code != 0 && code != MDB_NOTFOUND) return code;
+  }
+  return 0;
 }
 
 }  // namespace
@@ -236,56 +261,25 @@ Status TxnWriter::write(const ChangeSource& changes, const std::optional<RunPoli
 Status TxnWriter::write_space(Space space, std::span<ChangeRef> changes,
                               const std::optional<RunPolicy>& policy) {
   if (!policy || !reader_.layout().runs) return write_to_tree(space, changes);
-  const Result<Estimate> cost = estimate(space, changes, *policy);
-  if (!cost) return std::unexpected(cost.error());
-  if (!cost->scattered) return write_to_tree(space, changes);
-  const std::span<ChangeRef> others = std::ranges::stable_partition(changes, fits_into_run);
-  if (Status written = write_to_tree(space, others); !written) return written;
-  return write_run(space, changes.first(changes.size() - others.size()), cost->shadowed_bytes);
-}
-
-// Samples adjacent changes. A put dirties another page if its predecessor lies on a different page
-// of the tree, or if a run holds its key.
-Result<TxnWriter::Estimate> TxnWriter::estimate(Space space, std::span<const ChangeRef> changes,
-                                                const RunPolicy& policy) const {
-  constexpr std::size_t kSamples = 256;
-  std::uint64_t puts = 0, bytes = 0;
-  for (const ChangeRef& change : changes) {
-    if (!fits_into_run(change)) continue;
-    ++puts;
-    bytes += change.key.size() + change.value->size();
-  }
-  if (puts * kAssumedPageBytes <= std::max(policy.tree_bytes_min, bytes)) return Estimate();
-  Cursor cursor(reader_.txn(), reader_.tree(space));
-  if (cursor.opened() != 0) return failed("cursor", cursor.opened());
-  int error = 0;
-  const auto found = [&error](int code) {
-    if (code != 0 && code != MDB_NOTFOUND) error = code;
-    return code == 0;
-  };
-  const auto page_for = [&](const StoredKey& key) {
-    return found(cursor.seek(key.view())) ? page_of(cursor.key().data()) : 0;
-  };
-  const std::size_t stride = changes.size() / kSamples + 1;
-  for (std::size_t i = 1; i < changes.size(); i += stride) read_old_row(reader_, changes[i]);
-  std::uint64_t pages = 0, shadowed = 0;
-  for (std::size_t i = 1; i < changes.size() && error == 0; i += stride) {
-    if (!fits_into_run(changes[i])) continue;
-    const StoredKey previous(changes[i - 1].key, reader_.layout().salt);
-    const StoredKey key(changes[i].key, reader_.layout().salt);
-    ByteView old;
-    const bool in_run = found(reader_.find_in_runs(space, key.view(), old));
-    if (in_run || page_for(previous) != page_for(key)) ++pages;
-    if (in_run || found(reader_.find(space, key.view(), old))) {
-      shadowed += key.view().size() + old.size();
+  const Result<WritePlan> plan = plan_write(reader_, space, changes, *policy);
+  if (!plan) return std::unexpected(plan.error());
+  // The larger part stays in `changes`, so that only the smaller one needs memory.
+  using enum WritePlan::Destination;
+  const bool run_is_larger =
+      std::ranges::count(plan->destinations, kRun) > std::ranges::count(plan->destinations, kTree);
+  std::vector<ChangeRef> smaller;
+  std::size_t kept = 0;
+  for (std::size_t i = 0; i < changes.size(); ++i) {
+    if (plan->destinations[i] == (run_is_larger ? kRun : kTree)) {
+      changes[kept++] = changes[i];
+    } else if (plan->destinations[i] != kNowhere) {
+      smaller.push_back(changes[i]);
     }
   }
-  if (error != 0) return failed("get", error);
-  // New keys add pages to the dirty ones, which replacing puts do not.
-  const std::uint64_t dirty_max =
-      std::max(policy.tree_bytes_min, bytes + std::min(bytes, shadowed * stride));
-  return Estimate{.scattered = pages * stride * kAssumedPageBytes > dirty_max,
-                  .shadowed_bytes = shadowed * stride};
+  std::span<ChangeRef> for_tree = changes.first(kept), for_run = smaller;
+  if (run_is_larger) std::swap(for_tree, for_run);
+  if (Status written = write_to_tree(space, for_tree); !written || for_run.empty()) return written;
+  return write_run(space, for_run, plan->shadowed_bytes);
 }
 
 Status TxnWriter::write_to_tree(Space space, std::span<const ChangeRef> changes) {
@@ -317,27 +311,36 @@ Status TxnWriter::write_to_tree(Space space, std::span<const ChangeRef> changes)
   for (std::size_t i = 0; i < runs.size(); ++i) {
     if (const int code = erasers[i].finish(); code != 0) return failed("erase", code);
     runs[i].remove(erasers[i].erased_rows(), erasers[i].erased_bytes());
+    bytes_erased_ += erasers[i].erased_bytes();
   }
+  bytes_erased_ += tree.erased_bytes();
   return {};
 }
 
-Status TxnWriter::write_run(Space space, std::span<ChangeRef> puts, std::uint64_t shadowed_bytes) {
+Status TxnWriter::write_run(Space space, std::span<ChangeRef> changes,
+                            std::uint64_t shadowed_bytes) {
   const std::uint64_t salt = reader_.layout().salt;
-  const auto is_long = [](const ChangeRef& put) { return put.key.size() > kPrefix; };
-  if (std::ranges::any_of(puts, is_long)) {
-    std::ranges::sort(puts, [salt](const ChangeRef& a, const ChangeRef& b) {
+  const auto is_long = [](const ChangeRef& change) { return change.key.size() > kPrefix; };
+  if (std::ranges::any_of(changes, is_long)) {
+    std::ranges::sort(changes, [salt](const ChangeRef& a, const ChangeRef& b) {
       return StoredKey(a.key, salt).view() < StoredKey(b.key, salt).view();
     });
   }
-  RunInfo info{.id = manifest_.take_id(), .rows = puts.size(), .shadowed_bytes = shadowed_bytes};
-  auto filter = std::make_shared<RunFilter>(puts.size(), info.level);
+  RunInfo info{.id = manifest_.take_id(), .rows = changes.size(), .shadowed_bytes = shadowed_bytes};
+  auto filter = std::make_shared<RunFilter>(changes.size(), info.level);
   RunAppender run(reader_.run(space, info.id));
   std::array<char, kRunRecordBytesMax> record;
-  for (std::size_t i = 0; i < puts.size(); ++i) {
-    if (i + kPrefetchDistance < puts.size()) prefetch_change(puts[i + kPrefetchDistance]);
-    const StoredKey key(puts[i].key, salt);
-    fill_record(puts[i], record.data());
-    const RunEntry entry{key.view(), {record.data(), record_bytes(puts[i].key, *puts[i].value)}};
+  for (std::size_t i = 0; i < changes.size(); ++i) {
+    if (i + kPrefetchDistance < changes.size()) prefetch_change(changes[i + kPrefetchDistance]);
+    const StoredKey key(changes[i].key, salt);
+    RunEntry entry{key.view(), {}};
+    if (const std::optional<ByteView>& value = changes[i].value) {
+      fill_record(changes[i], record.data());
+      entry.record = {record.data(), record_bytes(changes[i].key, *value)};
+    } else {
+      CAPSTAN_ASSERT(!key.is_long());
+      wrote_tombstones_ = true;
+    }
     if (const int code = run.append(entry); code != 0) return failed("put", code);
     filter->add(RunFilter::hash(entry.key));
     info.bytes += entry.bytes();
@@ -349,7 +352,7 @@ Status TxnWriter::write_run(Space space, std::span<ChangeRef> puts, std::uint64_
 }
 
 // Runs move into the tree when their filters take too much memory, or when a third of the space
-// consists of replaced records.
+// consists of replaced or deleted records.
 Status TxnWriter::plan_merges_into_trees(const RunPolicy& policy, bool all) {
   all |= filter_bytes(manifest_) > policy.filter_bytes_max;
   for (std::uint8_t i = 0; i < std::to_underlying(Space::kCount); ++i) {
@@ -360,12 +363,8 @@ Status TxnWriter::plan_merges_into_trees(const RunPolicy& policy, bool all) {
       return failed("stat", code);
     }
     std::uint64_t bytes = (tree.ms_leaf_pages + tree.ms_overflow_pages) * tree.ms_psize;
-    std::uint64_t shadowed = 0;
-    for (const RunInfo& run : manifest_.of(space)) {
-      bytes += run.bytes;
-      shadowed += run.shadowed_bytes;
-    }
-    if (all || 3 * shadowed > bytes) manifest_.merge_into_tree(space);
+    for (const RunInfo& run : manifest_.of(space)) bytes += run.bytes;
+    if (all || 3 * manifest_.shadowed_bytes(space) > bytes) manifest_.merge_into_tree(space);
   }
   return {};
 }
@@ -399,6 +398,22 @@ Status TxnWriter::merge(const RunPolicy& policy, bool into_trees) {
   return status_of("merge", code != 0 ? code : inputs.finish(output.shadowed_bytes));
 }
 
+Status TxnWriter::purge(PurgeRanges& ranges, std::uint64_t step_bytes) {
+  CAPSTAN_ASSERT(!ranges.empty());
+  const Space space = ranges.begin()->space;
+  std::vector<std::string> keys;
+  const int code = find_tombstones(reader_, space, ranges, step_bytes, keys);
+  if (code != 0) return failed("scan", code);
+  std::vector<ChangeRef> deletes;
+  deletes.reserve(keys.size());
+  for (const std::string& key : keys) deletes.push_back({space, key, std::nullopt});
+  const std::uint64_t shadowed = manifest_.shadowed_bytes(space);
+  Status erased = write_to_tree(space, deletes);
+  // All erased records were shadowed, which can be more than their share of the runs' estimates.
+  manifest_.limit_shadowed_bytes(space, shadowed - std::min(shadowed, bytes_erased_));
+  return erased;
+}
+
 Status TxnWriter::drop_runs() {
   if (manifest_.runs_per_space_max() == 0) return {};
   manifest_.clear();
@@ -413,7 +428,8 @@ Status TxnWriter::finish() {
     return mdb_put(reader_.txn(), reader_.layout().main, &key, &value, 0);
   };
   std::string format;
-  put_u32(format, kFormatWithRuns);
+  put_u32(format,
+          std::max(reader_.format(), wrote_tombstones_ ? kFormatWithTombstones : kFormatWithRuns));
   const int code = put("format", format);
   return status_of("put", code != 0 ? code : put(kRunManifestKey, manifest_.encode()));
 }

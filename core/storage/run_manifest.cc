@@ -95,6 +95,21 @@ void RunManifest::drop_empty_runs() {
   }
 }
 
+std::uint64_t RunManifest::shadowed_bytes(Space space) const {
+  std::uint64_t sum = 0;
+  for (const RunInfo& run : of(space)) sum += run.shadowed_bytes;
+  return sum;
+}
+
+void RunManifest::limit_shadowed_bytes(Space space, std::uint64_t bytes) {
+  const std::uint64_t sum = shadowed_bytes(space);
+  if (sum <= bytes) return;
+  const double kept = static_cast<double>(bytes) / static_cast<double>(sum);
+  for (RunInfo& run : of(space)) {
+    run.shadowed_bytes = static_cast<std::uint64_t>(static_cast<double>(run.shadowed_bytes) * kept);
+  }
+}
+
 void RunManifest::merge_into_tree(Space space) {
   if (is_merge_target(of(space), RunInfo::kTree)) return;
   for (RunInfo& run : of(space)) run.target = RunInfo::kTree;

@@ -21,7 +21,7 @@ struct RunInfo {
   std::uint64_t level = 0;  // the number of merges that have produced the run
   std::uint64_t rows = 0;
   std::uint64_t bytes = 0;           // of keys and records
-  std::uint64_t shadowed_bytes = 0;  // an estimate of the older records that these rows replace
+  std::uint64_t shadowed_bytes = 0;  // an estimate of its tombstones and the records it replaces
   std::uint64_t target = kNoTarget;  // the ID of an older run, or kTree
 
   // Accounts for removed rows. Returns their share of shadowed_bytes.
@@ -54,6 +54,9 @@ class RunManifest {
   std::uint64_t take_id() { return next_id_++; }
   void clear() { spaces_ = {}; }
   void drop_empty_runs();
+  std::uint64_t shadowed_bytes(Space space) const;
+  // Scales the estimates of the runs down, so that their sum is at most `bytes`.
+  void limit_shadowed_bytes(Space space, std::uint64_t bytes);
 
   // Makes the tree the target of all runs of the space, unless some already have that target.
   void merge_into_tree(Space space);

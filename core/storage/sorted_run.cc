@@ -3,15 +3,17 @@
 // From cluster version 2, a commit can put scattered rows into a sorted run instead of a
 // sub-database. The first run sets `format` to 2. The sub-database `runs` holds the runs of the
 // active generation, and the main database lists them in `manifest`. The newest run that has a key
-// overrides older runs and the sub-database. Runs hold no deletes, and no stored value above 1,500
-// bytes.
+// overrides older runs and the sub-database. Runs hold no stored value above 1,500 bytes.
+//
+// From cluster version 4, a row with an empty stored value is a tombstone: its key is deleted. The
+// key has at most 480 bytes. The first tombstone sets `format` to 3.
 //
 //   runs key   = u8 sub-database, be64 run ID, a stored key that none in the block exceeds
 //   runs value = u64 checksum, then sorted rows of b stored key, b stored value; up to 4,080 bytes
 //   manifest   = u64 XXH3-64 of the rest, v next run ID, then each run,
 //                newest first: u8 sub-database, v ID, v level, v rows, v bytes,
-//                v estimated bytes of the rows that it replaces, v merge target (0 none,
-//                1 the sub-database, or a run ID)
+//                v estimated bytes of its tombstones and of the rows that it replaces,
+//                v merge target (0 none, 1 the sub-database, or a run ID)
 //
 // A block's checksum is the XXH3-64 of its rows, seeded with the XXH3-64 of its key.
 #include "core/storage/sorted_run.h"
@@ -21,6 +23,7 @@
 #include <bit>
 #include <cstring>
 #include <span>
+#include <utility>
 
 #include "core/util/coding.h"
 
@@ -68,13 +71,33 @@ int seek_block(const RunRef& run, Cursor& cursor, ByteView key) {
   return check_block(run, cursor, cursor.seek(BlockKey(run, key).view()));
 }
 
+// Visits the entries until `visit` returns false or an entry is malformed. Every lookup parses a
+// block, so this replaces Reader with a decoder for lengths of one or two bytes.
+void each_entry(ByteView block, const auto& visit) {
+  static_assert(kRunBlockBytesMax < 1 << 14);
+  const char* const end = block.data() + block.size();
+  const char* at = block.data() + std::min(block.size(), kBlockChecksumBytes);
+  const auto read = [&at, end](ByteView& field) {
+    if (at == end) return false;
+    std::size_t size = static_cast<std::uint8_t>(*at++);
+    if (size >= 0x80) {
+      if (at == end) return false;
+      size += (std::size_t{static_cast<std::uint8_t>(*at++)} << 7) - 0x80;
+    }
+    if (size > static_cast<std::size_t>(end - at)) return false;
+    field = {std::exchange(at, at + size), size};
+    return true;
+  };
+  for (ByteView key, record; read(key) && read(record) && visit(key, record);) {
+  }
+}
+
 void parse_block(ByteView block, std::vector<RunEntry>& entries) {
   entries.clear();
-  Reader in(block);
-  for (in.u64(); in.ok() && !in.done();) {
-    const RunEntry entry{in.bytes(), in.bytes()};
-    if (in.ok()) entries.push_back(entry);
-  }
+  each_entry(block, [&entries](ByteView key, ByteView record) {
+    entries.emplace_back() = {key, record};
+    return true;
+  });
 }
 
 void put_entry(std::string& block, const RunEntry& entry) {
@@ -99,12 +122,14 @@ std::string block_bound(const RunRef& run, ByteView key) {
 int find_in_run(const RunRef& run, ByteView key, ByteView& record) {
   Cursor cursor(run.txn, run.database);
   if (const int code = seek_block(run, cursor, key); code != 0) return code;
-  for (Reader in(cursor.value().substr(kBlockChecksumBytes)); in.ok() && !in.done();) {
-    const bool found = in.bytes() == key;
-    record = in.bytes();
-    if (found) return 0;
-  }
-  return MDB_NOTFOUND;
+  bool found = false;
+  each_entry(cursor.value(), [&](ByteView stored_key, ByteView stored_record) {
+    // The keys of a block share their first bytes, so the last byte is the cheaper test.
+    found = stored_key.ends_with(key.back()) && stored_key == key;
+    if (found) record = stored_record;
+    return !found;
+  });
+  return found ? 0 : MDB_NOTFOUND;
 }
 
 std::vector<RunEntry> salvage_block(Space space, ByteView key, ByteView value) {
@@ -119,15 +144,17 @@ std::vector<RunEntry> salvage_block(Space space, ByteView key, ByteView value) {
 // ---- RunCursor
 
 int RunCursor::load(int code) {
+  if (code == 0 && blocks_.value().data() == block_ && !entries_.empty()) return 0;
   code = check_block(run_, blocks_, code);
   if (code != 0) return code;
+  block_ = blocks_.value().data();
   parse_block(blocks_.value(), entries_);
   return entries_.empty() ? kBadBlock : 0;
 }
 
 int RunCursor::show(std::size_t index) {
   index_ = index;
-  set(entries_[index].key, entries_[index].record);
+  set(entries_[index].key, entries_[index].record, entries_[index].is_tombstone());
   return 0;
 }
 

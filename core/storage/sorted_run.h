@@ -25,13 +25,14 @@ struct RunRef {
 
 struct RunEntry {
   ByteView key, record;
+  bool is_tombstone() const { return record.empty(); }
   std::size_t bytes() const { return key.size() + record.size(); }
 };
 
 // The first block from this key on is the only one of the run that can hold `key`.
 std::string block_bound(const RunRef& run, ByteView key);
 
-// Sets `record`, or returns MDB_NOTFOUND.
+// Sets `record`, which is empty for a tombstone, or returns MDB_NOTFOUND.
 int find_in_run(const RunRef& run, ByteView key, ByteView& record);
 
 // The entries that can be read from a possibly damaged value, or none if `key` is not that of a
@@ -53,6 +54,7 @@ class RunCursor final : public RecordCursor {
   RunRef run_;
   Cursor blocks_;
   Way way_ = Way::kUp;
+  const char* block_ = nullptr;  // the verified block that entries_ describes
   std::vector<RunEntry> entries_;
   std::size_t index_ = 0;
 };

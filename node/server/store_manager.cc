@@ -194,7 +194,8 @@ void StoreManager::allow_formats(OpenStore& store) const {
     if (other.get() != &store) all += static_cast<double>(other->data.base->bytes_used());
   }
   const double part = static_cast<double>(memory_.filter_bytes) * own / all;
-  store.data.base->allow_runs({.filter_bytes_max = static_cast<std::uint64_t>(part)});
+  store.data.base->allow_runs({.filter_bytes_max = static_cast<std::uint64_t>(part),
+                               .tombstones = identity().cluster_version >= ClusterVersion::k4});
 }
 
 void StoreManager::open(GroupId id, std::optional<Durability> durability, Opened opened) {

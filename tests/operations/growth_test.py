@@ -49,6 +49,24 @@ def has_written_runs(node, placement):
         return mmap.mmap(file.fileno(), 0, prot=mmap.PROT_READ).find(b"manifest") >= 0
 
 
+def delete_scattered_keys(node, placement):
+    """Deletes a row from most pages, in one command and therefore in one checkpoint."""
+    changes = dict.fromkeys(range(3, KEYS, 11))
+    node.redis("DEL", *(key_of(placement, number) for number in changes))
+    eventually_equal(lambda: node.status(placement).get("tombstones", 0), 0)
+    # A full memtable starts the checkpoint, because a defragmentation would purge the tombstones.
+    fillers = [f"{placement.prefix}filler{number}" for number in range(11)]
+    for key in fillers:
+        node.redis("SET", key, "v" * 1_000_000)
+    node.redis("DEL", *fillers)
+    return changes
+
+
+def has_written_tombstones(node, placement):
+    with open(node.store(placement) / "base.lmdb", "rb") as file:
+        return mmap.mmap(file.fileno(), 0, prot=mmap.PROT_READ).find(b"format\3\0\0\0") >= 0
+
+
 def check(node, placement, changes):
     numbers = [*range(0, KEYS, 97), *changes]
     commands = [("GET", key_of(placement, number)) for number in numbers]
@@ -67,6 +85,8 @@ def runs_survive_a_crash_a_backup_and_a_join(cluster, placement):
     fill(node, placement)
     changes = change_scattered_keys(node, placement)
     assert has_written_runs(node, placement)
+    changes |= delete_scattered_keys(node, placement)
+    wait_until(lambda: has_written_tombstones(node, placement), "tombstones in a run")
     with open(node.store(placement) / "base.lmdb", "rb") as backend:
         cluster.kill()
         os.posix_fadvise(backend.fileno(), 0, 0, os.POSIX_FADV_DONTNEED)  # as after a reboot
@@ -136,6 +156,18 @@ def cluster_version_1_keeps_the_old_format(node, mode):
     changes = change_scattered_keys(node, placement)
     assert has_written_runs(node, placement)
     check(node, placement, changes)
+
+
+@node_case(MODES, flags=[*FLAGS, "--max-cluster-version=3"], sample=lambda mode: mode == "ap")
+def cluster_version_3_writes_no_tombstones(node, mode):
+    placement = DEFAULT_CP if mode == "cp" else DEFAULT_AP
+    fill(node, placement)
+    changes = change_scattered_keys(node, placement) | delete_scattered_keys(node, placement)
+    node.cluster.checkpoint()
+    check(node, placement, changes)
+    node.cluster.stop()
+    assert has_written_runs(node, placement)
+    assert not has_written_tombstones(node, placement)
 
 
 @node_case(MODES, flags=FLAGS)

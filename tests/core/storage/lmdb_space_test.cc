@@ -79,7 +79,7 @@ TEST_CASE("lmdb space: reclaim returns a small deletion without further commits"
   one.put(0, 1000, 'a');
   one.erase(0, 900);
   CHECK(one.base->bytes_used() > 3 * kMiB);
-  REQUIRE(one.base->reclaim());
+  REQUIRE(one.base->reclaim(Base::Reclaim::kFreePages));
   CHECK(one.base->bytes_used() < kMiB);
   one.restart();
   CHECK(one.holds_all());

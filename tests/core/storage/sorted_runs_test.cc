@@ -1,8 +1,13 @@
 // The LMDB backend with sorted runs, compared with a std::map.
 #include <doctest/doctest.h>
+#include <sys/resource.h>
+#include <sys/wait.h>
+#include <unistd.h>
 
 #include <algorithm>
+#include <array>
 #include <atomic>
+#include <csignal>
 #include <filesystem>
 #include <fstream>
 #include <iterator>
@@ -22,8 +27,11 @@
 namespace capstan {
 namespace {
 
-constexpr RunPolicy kTinyRuns{
-    .tree_bytes_min = 0, .fan_in = 3, .step_bytes = 6000, .quiet_time = kSecond};
+constexpr RunPolicy kTinyRuns{.tree_bytes_min = 0,
+                              .fan_in = 3,
+                              .step_bytes = 6000,
+                              .quiet_time = kSecond,
+                              .tombstones = true};
 
 struct RunStore {
   using Model = std::map<std::string, std::string>;
@@ -44,6 +52,9 @@ struct RunStore {
       for (const auto& [key, value] : batch) changes.push_back({space, key, value});
     }
     REQUIRE(base->commit(changes).has_value());
+    update_model(batch);
+  }
+  void update_model(const Batch& batch) {
     for (const auto& [key, value] : batch) {
       if (value) {
         model[key] = *value;
@@ -62,12 +73,21 @@ struct RunStore {
     for (int i = 0; i < keys; ++i) batch[new_key()] = value;
     commit(batch);
   }
+  // Deletes every nth of the first keys.
+  void erase_every(std::size_t nth, std::size_t of_first = SIZE_MAX) {
+    Batch batch;
+    for (std::size_t i = 0; const auto& [key, value] : model) {
+      if (i < of_first && i++ % nth == 0) batch[key] = std::nullopt;
+    }
+    commit(batch);
+  }
   // Returns the number of steps.
   int merge(Micros now, int steps_max = 1'000'000) const {
     int steps = 0;
     while (steps < steps_max && base->maintain(now).value() == 0) ++steps;
     return steps;
   }
+  Status purge() const { return base->reclaim(Base::Reclaim::kDeletedRows); }
   bool has_runs() const { return base->maintain(0).value().has_value(); }
 
   void check_range(const std::string& from, const std::string& to, std::size_t limit) const {
@@ -94,11 +114,19 @@ struct RunStore {
   void check_all() const {
     check_range("", "", SIZE_MAX);
     for (const auto& [key, value] : model) check_key(key);
+    Model viewed;  // as by a backup, a snapshot or a scrub
+    REQUIRE(base->view().value()->scan(Space::kCell, "", [&](ByteView key, ByteView value) {
+      return viewed.emplace(key, value).second;
+    }));
+    REQUIRE((viewed == model));
   }
 
   std::string file() const {
     std::ifstream in(directory / "base.lmdb", std::ios::binary);
     return {std::istreambuf_iterator<char>(in), {}};
+  }
+  bool has_had_format(char number) const {
+    return file().contains("format" + std::string{number, 0, 0, 0});
   }
   // Changes the first byte of every copy of `text`.
   void corrupt(const std::string& text) {
@@ -117,11 +145,15 @@ struct RunStore {
 };
 
 TEST_CASE("sorted runs: reads match a std::map across commits, merge steps and restarts") {
-  for (std::uint64_t seed = 1; seed <= 4; ++seed) {
+  for (std::uint64_t seed = 1; seed <= 6; ++seed) {
     INFO("seed ", seed);
-    RunStore store(seed);
+    RunPolicy policy = kTinyRuns;
+    policy.tombstones = seed % 3 != 0;
+    RunStore store(seed, policy);
+    std::vector<std::string> changed = {"1"};  // also the deleted keys
     Rng& rng = store.rng;
     const auto any_key = [&] {
+      if (rng.chance(0.2)) return changed[rng.below(changed.size())];
       if (rng.chance(0.4)) return store.known_key();
       if (!rng.chance(0.05)) return store.new_key();
       return std::string(470 + rng.below(30), static_cast<char>('1' + rng.below(2))) +
@@ -141,10 +173,14 @@ TEST_CASE("sorted runs: reads match a std::map across commits, merge steps and r
       }
       // A range delete empties whole blocks.
       auto doomed = store.model.lower_bound(store.new_key());
-      for (int i = rng.chance(0.1) ? 300 : 0; i > 0 && doomed != store.model.end(); --i) {
-        batch[doomed++->first] = std::nullopt;
+      const double spared = rng.chance(0.5) ? 0 : 0.05;
+      for (int i = rng.chance(0.15) ? 300 : 0; i > 0 && doomed != store.model.end();
+           --i, ++doomed) {
+        if (!rng.chance(spared)) batch[doomed->first] = std::nullopt;
       }
       store.commit(batch);
+      for (const auto& [key, value] : batch) changed.push_back(key);
+      if (rng.chance(0.03)) REQUIRE(store.purge());
       if (rng.chance(0.1)) store.restart();
       steps += store.merge(now, 1);
       if (rng.chance(0.05)) now += kSecond;
@@ -156,6 +192,7 @@ TEST_CASE("sorted runs: reads match a std::map across commits, merge steps and r
       }
     }
     CHECK(steps > 20);
+    CHECK(store.has_had_format(3) == policy.tombstones);
     store.check_all();
     store.merge(now, 1);
     store.merge(now + kSecond);
@@ -243,7 +280,7 @@ TEST_CASE("sorted runs: replaced records do not count as live, and are merged aw
   store.check_all();
 }
 
-TEST_CASE("sorted runs: deletes free their space without a merge") {
+TEST_CASE("sorted runs: adjacent deletes free their space without a merge") {
   RunStore store;
   store.put_new(2000);
   for (int i = 0; i < 2; ++i) store.put_new(80);
@@ -254,6 +291,159 @@ TEST_CASE("sorted runs: deletes free their space without a merge") {
   CHECK(!store.has_runs());
   CHECK(store.base->bytes_live() < 50'000);
   store.check_all();
+}
+
+TEST_CASE("sorted runs: scattered deletes write few pages, and their space returns") {
+  RunStore store(1, RunPolicy{.tree_bytes_min = 0, .quiet_time = kSecond, .tombstones = true});
+  store.put_new(2000, std::string(1000, 'v'));
+  const std::uint64_t used = store.base->bytes_used(), live = store.base->bytes_live();
+  store.erase_every(4);
+  CHECK(store.base->bytes_used() - used < 100'000);  // the pages of the trees would be 4 MB
+  CHECK(store.base->bytes_live() < live - 900'000);
+  store.restart();
+  CHECK(store.merge(0) == 2);  // the filters
+  store.check_all();
+  SUBCASE("in a quiet time") { store.merge(kSecond); }
+  SUBCASE("on request") { REQUIRE(store.purge()); }
+  SUBCASE("when a third is deleted") {
+    store.erase_every(2);
+    store.merge(0);
+  }
+  CHECK(!store.has_runs());
+  store.check_all();
+}
+
+TEST_CASE("sorted runs: some deletes leave no tombstone") {
+  RunStore store;
+  store.put_new(1000);
+  SUBCASE("those of absent keys") {
+    RunStore::Batch absent;
+    for (int i = 0; i < 200; ++i) absent[store.new_key()] = std::nullopt;
+    store.commit(absent);
+  }
+  SUBCASE("those at the head of a queue") { store.erase_every(1, 300); }
+  SUBCASE("those of large values") {
+    RunStore::Batch large;
+    for (int i = 0; i < 50; ++i) large[store.new_key()] = std::string(5000, 'v');
+    store.commit(large);
+    for (auto& [key, value] : large) value.reset();
+    store.commit(large);
+  }
+  CHECK(!store.has_runs());
+  store.check_all();
+}
+
+TEST_CASE("sorted runs: the tombstones that slow a scan are purged") {
+  RunPolicy policy = kTinyRuns;
+  policy.fan_in = 100;
+  RunStore store(1, policy);
+  store.put_new(3000);
+  for (std::size_t left = 256; left > 0; left /= 2) store.erase_every(2, left);
+  CHECK(store.merge(0) == 0);
+  CHECK(store.base->maintain(0).value() < kSecond);
+  store.check_range("", store.model.begin()->first, 1);  // one direction in each space
+  SUBCASE("in the background") { store.merge(0); }
+  SUBCASE("by commits that leave no time for that") {
+    for (int i = 0; i < 30; ++i) store.commit({});
+  }
+  SUBCASE("but not a row that was put meanwhile") {
+    store.commit({{"10100", "v"}});
+    store.merge(0);
+  }
+  CHECK(!store.has_runs());
+  store.check_all();
+}
+
+TEST_CASE("sorted runs: a purge that does not fit loses nothing, and continues later") {
+  RunStore store;
+  store.put_new(1000);
+  store.erase_every(8);
+  rlimit original{};
+  REQUIRE(::getrlimit(RLIMIT_FSIZE, &original) == 0);
+  const rlimit limited{8192, original.rlim_max};
+  const auto handler = std::signal(SIGXFSZ, SIG_IGN);
+  ::setrlimit(RLIMIT_FSIZE, &limited);
+  const Status purged = store.purge();
+  ::setrlimit(RLIMIT_FSIZE, &original);
+  std::signal(SIGXFSZ, handler);
+  CHECK(!purged);
+  store.check_all();
+  REQUIRE(store.purge());
+  CHECK(!store.has_runs());
+  store.check_all();
+}
+
+TEST_CASE("sorted runs: a process that is killed leaves the rows of a whole commit") {
+  // The store begins in format 2. The row "round" tells which commit was the last.
+  RunStore store(1, RunPolicy{.tree_bytes_min = 0});
+  const auto batch_of = [](int round) {
+    Rng rng(static_cast<std::uint64_t>(round));
+    RunStore::Batch batch{{"round", std::to_string(round)}};
+    for (int i = round == 0 ? 3000 : 60; i > 0; --i) {
+      const std::string value = std::string(100, 'v') + std::to_string(round);
+      const bool erases = rng.chance(0.4);
+      batch[std::to_string(rng.below(3000))] = erases ? std::nullopt : std::optional(value);
+    }
+    return batch;
+  };
+  int next = 0;
+  while (next < 3) store.commit(batch_of(next++));
+  REQUIRE((store.has_had_format(2) && !store.has_had_format(3)));
+  store.policy = kTinyRuns;
+  for (int kills = 0; kills < 20; ++kills) {
+    store.base = nullptr;
+    std::array<int, 2> committed{};
+    REQUIRE(::pipe(committed.data()) == 0);
+    const pid_t child = ::fork();
+    REQUIRE(child >= 0);
+    if (child == 0) {
+      store.restart();
+      for (int round = next;; ++round) {
+        store.commit(batch_of(round));
+        if (::write(committed[1], "c", 1) != 1) ::_exit(1);
+        if (round % 7 == 0 && !store.purge()) ::_exit(1);
+        store.merge(0, 1);
+        store.merge(round % 5 == 0 ? kSecond : 0, 30);
+      }
+    }
+    ::close(committed[1]);
+    char byte = 0;
+    int acknowledged = static_cast<int>(::read(committed[0], &byte, 1)), status = 0;
+    ::usleep(static_cast<useconds_t>(store.rng.below(30'000)));  // selects the point of the crash
+    ::kill(child, SIGKILL);
+    ::waitpid(child, &status, 0);
+    while (::read(committed[0], &byte, 1) == 1) ++acknowledged;
+    ::close(committed[0]);
+    REQUIRE(WTERMSIG(status) == SIGKILL);
+    store.restart();
+    const int last = std::stoi(store.base->get(Space::kNow, "round").value().value_or(""));
+    REQUIRE(last + 1 >= next + acknowledged);
+    while (next <= last) store.update_model(batch_of(next++));
+    store.check_all();
+  }
+  CHECK(store.has_had_format(3));
+}
+
+TEST_CASE("sorted runs: a damaged tombstone is reported, and does not restore its row") {
+  RunStore store;
+  store.put_new(2000);
+  const RunStore::Model before = store.model;
+  const std::string key = before.begin()->first;
+  store.erase_every(10);
+  store.corrupt(key + '\0');  // the length of an empty record follows the key
+  store.restart();
+  CHECK(store.base->get(Space::kNow, key).error().code == ErrorCode::kCorrupt);
+  const Visitor all = [](ByteView, ByteView) { return true; };
+  CHECK(store.base->view().value()->scan(Space::kNow, "", all).error().code == ErrorCode::kCorrupt);
+  CHECK(store.purge().error().code == ErrorCode::kCorrupt);
+  RunStore::Model salvaged;
+  REQUIRE(read_damaged_base(store.directory / "base.lmdb", Space::kCell,
+                            [&](ByteView name, ByteView value) {
+                              salvaged[std::string(name)] = value;
+                              return true;
+                            }));
+  CHECK(std::ranges::includes(salvaged, store.model));
+  CHECK(std::ranges::includes(before, salvaged));
 }
 
 TEST_CASE("sorted runs: the filter limit moves the runs into the trees") {
