@@ -5,10 +5,10 @@
 // and then even a quorum waits for a busy disk. So the first ones are spread: member r of n (from
 // 0, by id) takes its first at (r + 1)/n of both bounds, and from there on each keeps its own step.
 //
-// A disk may take less than the network brings, and what it does not take stays in memory. Whoever
-// fills the table asks has_room() first: two parts may be filled at once, and more as fast as half
-// of what the last checkpoint took a second. (To stop at a bound and wait for the checkpoint would
-// stop all writes for as long as it lasts.) EngineConfig::memtable_bytes_max lowers both bounds.
+// Writes can arrive faster than a checkpoint stores them, so both engines pace them by has_room().
+// A third of the free memtable memory is available at once. The rest is released along the curve
+// t / (t + T/2), where T is the expected duration of the checkpoint. The curve never reaches the
+// limit and never stops rising, so a late checkpoint slows the writers down without stopping them.
 //
 // The sizes apply to all stores of a node together. When their active memtables reach the
 // checkpoint size, the stores that hold at least an equal part of it are due.
@@ -52,26 +52,26 @@ class CheckpointSchedule {
   }
   void done(Micros now) {
     usage_.set(usage_.active(), 0);
-    if (under_way_ < equal_part()) return;  // a small one measures latency, not throughput
-    bytes_a_second_ =
-        static_cast<std::size_t>(static_cast<double>(under_way_) * kSecond /
-                                 static_cast<double>(std::max<Micros>(now - last_, 1)));
+    // A low estimate costs latency, but a high one costs little. It therefore falls slowly.
+    const bool is_small = under_way_ < equal_part();
+    expected_ = std::max({now - last_, is_small ? expected_ : expected_ / 4 * 3, kExpectedMin});
   }
   // While one is under way: may the table, which has so many bytes, take more?
   bool has_room(std::size_t table_bytes, Micros now) const {
     // An oversized checkpoint leaves room for a part of the next one, so that writes continue.
     const std::size_t taken = under_way_ + usage_.others_frozen() + usage_.others_active();
     const std::size_t left = std::max(total_max_ - std::min(total_max_, taken), equal_part() / 2);
-    const std::size_t at_once = std::min(kAtOnce * bytes_, left / 4 * 3);
+    const std::size_t limit = std::min(kAtMost * bytes_, left), at_once = limit / 3;
     if (table_bytes < at_once) return true;
-    const double since =
-        static_cast<double>(bytes_a_second_) / 2 * static_cast<double>(now - last_) / kSecond;
-    return table_bytes < std::min(kAtMost * bytes_, left) &&
-           static_cast<double>(table_bytes - at_once) < since;
+    const auto elapsed = static_cast<double>(std::max<Micros>(now - last_, 0));
+    const double released = elapsed / (elapsed + static_cast<double>(expected_) / 2);
+    return static_cast<double>(table_bytes - at_once) <
+           static_cast<double>(limit - at_once) * released;
   }
 
  private:
-  static constexpr std::size_t kAtOnce = 2, kAtMost = 8;  // x bytes_
+  static constexpr std::size_t kAtMost = 8;  // x bytes_
+  static constexpr Micros kExpectedMin = 200 * kMillisecond;
 
   std::size_t equal_part() const { return bytes_ / (usage_.other_stores() + 1); }
 
@@ -82,7 +82,7 @@ class CheckpointSchedule {
   std::size_t share_ = 1, count_ = 1;
   Micros last_ = -1;
   std::size_t under_way_ = 0;
-  std::size_t bytes_a_second_ = 0;  // of the last one
+  Micros expected_ = kSecond;  // duration of a checkpoint
 };
 
 // Whether a RankIndexBuilder may take a step. It waits for a checkpoint if the memtable is large.

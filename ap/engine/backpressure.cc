@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "core/util/check.h"
 #include "datatypes/data_command.h"
 
 namespace capstan::ap {
@@ -31,7 +32,15 @@ void Backpressure::attached(std::size_t bytes) {
   bytes_ += bytes;
 }
 
+void Backpressure::became_durable() {
+  CAPSTAN_ASSERT(durable_ < batches_.size());
+  ++durable_;
+  wal_waited_ = 0;
+}
+
 void Backpressure::completed() {
+  CAPSTAN_ASSERT(durable_ > 0);
+  --durable_;
   bytes_ -= batches_.front();
   batches_.pop_front();
   waited_ = 0;
@@ -39,6 +48,7 @@ void Backpressure::completed() {
 
 void Backpressure::tick() {
   if (!batches_.empty()) waited_ += kTick;
+  if (durable_ < batches_.size()) wal_waited_ += kTick;
 }
 
 bool needs_space(const RequestBody& body) {

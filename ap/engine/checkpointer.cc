@@ -124,7 +124,7 @@ std::unique_ptr<BackupStream> Checkpointer::open_copy() {
 }
 
 // A stopping engine accepts no new writes, so its memory is bounded.
-bool Checkpointer::has_room() const {
+bool Checkpointer::has_room_now() const {
   return !*running_ || !table_.freezing() || schedule_.has_room(table_.bytes(), now_.monotonic);
 }
 

@@ -45,14 +45,18 @@ class Checkpointer {
   std::unique_ptr<BackupStream> open_copy();
   void stop() { *running_ = false; }
 
-  // False while the memtable grows faster than the running checkpoint can drain it.
-  bool has_room() const;
+  // False while the memtable grows faster than the running checkpoint can drain it. Room at the
+  // start of a turn lasts for that turn, so that clients and background work share it.
+  bool has_room() const { return had_room_ || has_room_now(); }
+  void begin_turn() { had_room_ = table_.freezing() && has_room_now(); }
   // Whether the disk is short of space, and the next checkpoint is overdue.
   bool waits_for_space() const;
   void sample_size();
   bool over_quota() const;
 
  private:
+  bool has_room_now() const;
+
   const EngineConfig& config_;
   const Now& now_;
   Table& table_;
@@ -68,6 +72,7 @@ class Checkpointer {
   // Set until the release position is known: the batches to skip before it.
   std::optional<std::size_t> batches_before_release_;
   std::optional<std::uint64_t> release_at_;
+  bool had_room_ = false;
   bool written_ = false;  // the checkpoint is in the base, but the WAL is not released yet
   std::shared_ptr<bool> running_ = std::make_shared<bool>(true);  // shared with the open copy
   std::shared_ptr<bool> alive_ = std::make_shared<bool>();        // for disk completions

@@ -95,6 +95,7 @@ void Engine::State::begin_turn(Now now) {
   requests.begin_turn(wal.pressure().bytes());
   reclaimer.begin_turn(wal.pressure().congested());
   clock.begin_turn(now, clock_context());
+  checkpointer.begin_turn();
 }
 
 ClockGuard::Context Engine::State::clock_context() const {
@@ -209,7 +210,7 @@ bool Engine::State::sweep() {
        .all_reachable = membership.all_reachable(),
        .may_be_tentative = config.cluster_version() >= ClusterVersion::k4 &&
                            !replica.has_staged_sync() && !mutants::expiry_awaits_all});
-  if (stop != Stop::kNo || !may_reclaim()) return false;
+  if (stop != Stop::kNo || !may_reclaim() || !checkpointer.has_room()) return false;
   const auto first = std::ranges::find_if(present, [this](const Member& member) {
     return member.id == config.self || membership.reachable(member.id);
   });
@@ -455,7 +456,9 @@ void Engine::set_quota(std::uint64_t bytes) { state_->config.quota_bytes = bytes
 bool Engine::over_quota() const {
   return busy() ? state_->was_over_quota : state_->checkpointer.over_quota();
 }
-bool Engine::stalled() const { return state_->wal.pressure().stalled(); }
+bool Engine::stalled() const {
+  return state_->wal.pressure().blocked() && state_->wal.pressure().overloaded();
+}
 
 bool Engine::busy() const { return state_->jobs.running(); }
 bool Engine::holds_requests() const { return state_->held.size() > 0; }

@@ -344,12 +344,14 @@ bool Engine::State::awaits_merge(const Request& request) {
 // because clients may have seen other rows of the same sync.
 std::optional<Refusal> Engine::State::merge_refusal(const Request& request) {
   const bool is_full = checkpointer.waits_for_space();
-  if (!is_full && !wal.pressure().stalled()) return std::nullopt;
+  if (!is_full && !wal.pressure().blocked()) return std::nullopt;
   // awaits_merge() claims the memtable's reserve, so it must precede can_publish().
   if (!awaits_merge(request) || replica.can_publish()) return std::nullopt;
   return Refusal{is_full ? Reason::kNoSpace : Reason::kOverloaded,
                  "refused: the disk of " + config.name +
-                     (is_full ? " is full" : " is not responding") +
+                     (is_full                    ? " is full"
+                      : wal.pressure().stalled() ? " is not responding"
+                                                 : " is overloaded") +
                      ", so the node cannot merge the writes of a peer that this request needs. "
                      "Not applied. Use another node."};
 }
@@ -639,6 +641,8 @@ void Engine::describe(StatusResult& status) const {
   }
   if (s.wal.pressure().stalled()) {
     status.errors.push_back("the disk is not completing writes: writes and replication are paused");
+  } else if (s.wal.pressure().blocked()) {
+    status.errors.push_back("a checkpoint is behind: writes are delayed and replication is paused");
   }
   if (over_quota()) {
     status.errors.push_back("the data is over its quota (--quota-ap-bytes): puts are refused");

@@ -57,8 +57,8 @@ void WalWriter::write(Revision revision) {
   batches_.back().revision = revision;
   disk_.append(std::exchange(sealed_, {}), [this, alive = std::weak_ptr(alive_)](std::uint64_t at) {
     if (alive.expired()) return;
-    CAPSTAN_ASSERT(durable_ < batches_.size());
-    batches_[durable_++].position = at;
+    pressure_.became_durable();
+    batches_[pressure_.durable() - 1].position = at;
   });
 }
 
@@ -66,7 +66,6 @@ WalWriter::Batch WalWriter::pop_durable() {
   CAPSTAN_ASSERT(has_durable());
   Batch batch = std::move(batches_.front());
   batches_.pop_front();
-  --durable_;
   pressure_.completed();
   return batch;
 }
@@ -74,10 +73,11 @@ WalWriter::Batch WalWriter::pop_durable() {
 WalWriter::Abandoned WalWriter::tick() {
   pressure_.tick();
   Abandoned out;
-  if (!pressure_.stalled()) return out;
-  for (std::size_t i = 0; i < batches_.size(); ++i) {
+  if (!pressure_.stalled() && !pressure_.replies_due()) return out;
+  const std::size_t durable = pressure_.durable();
+  for (std::size_t i = 0; i < (pressure_.stalled() ? batches_.size() : durable); ++i) {
     std::vector<PendingReply> replies = std::exchange(batches_[i].outputs.replies, {});
-    std::ranges::move(replies, std::back_inserter(i < durable_ ? out.durable : out.uncertain));
+    std::ranges::move(replies, std::back_inserter(i < durable ? out.durable : out.uncertain));
   }
   return out;
 }

@@ -50,9 +50,10 @@ class WalWriter {
   Outputs seal(Ready&& ready, bool has_room);
   void write(Revision revision);
 
-  bool has_durable() const { return durable_ > 0; }
+  bool has_durable() const { return pressure_.durable() > 0; }
   Batch pop_durable();
   // Advances time by one tick. While the disk is stalled, returns the replies of all batches.
+  // Otherwise returns those of the durable batches, if they have waited too long for pop_durable().
   Abandoned tick();
 
   // The batches that were sealed and not yet popped.
@@ -66,7 +67,6 @@ class WalWriter {
   std::vector<PendingReply> parked_;  // in this turn
   std::vector<Record> sealed_;        // between seal() and write()
   std::deque<Batch> batches_;
-  std::size_t durable_ = 0;  // this many batches at the front are durable
   std::shared_ptr<bool> alive_ = std::make_shared<bool>();  // completions may outlive the writer
 };
 

@@ -18,6 +18,9 @@ constexpr std::size_t kSlotsMin = 64;
 // The hash table grows at a load of 2/3. Its successor is begun at 5/8, and takes three steps for
 // each slot: two to clear its own slots, and one to copy.
 constexpr std::size_t kGrowthStepsPerRow = 3 * 24 + 8;
+// A row also takes a slot, and references while a checkpoint sorts it. That exceeds the size of a
+// small row, such as a delete. The memory target has a reserve for the first rows.
+constexpr std::size_t kRowOverheadBytes = 96, kRowsWithoutOverhead = 128 * 1024;
 
 std::uint64_t hash_of(Space space, ByteView key) {
   return xxh3(key, static_cast<std::uint64_t>(space) + 1);
@@ -176,6 +179,7 @@ void Memtable::set(Space space, ByteView key, std::optional<ByteView> value) {
   if (slot.row == nullptr) {
     slot = {hash, new_row(space, key)};
     rows_.push_back(slot.row);
+    if (rows_.size() > kRowsWithoutOverhead) bytes_ += kRowOverheadBytes;
     if (at < copied_) place_in_next(slot);
     if (rows_.size() * 8 >= slots_.size() * 5) prepare_growth(kGrowthStepsPerRow);
   } else if (savepoint_) {

@@ -80,7 +80,7 @@ class Memtable final : public ChangeSource {
   // Visits at least the rows that were erased since the savepoint.
   void each_erased_since_savepoint(const std::function<void(const Row&)>& visit) const;
 
-  std::size_t bytes() const { return bytes_; }  // taken from the arena
+  std::size_t bytes() const { return bytes_; }  // of the arena, and the overhead of many rows
   // Empty again. Keeps what memory its rows took, and no more.
   void clear();
 

@@ -53,19 +53,37 @@ TEST_CASE("checkpoints: without many writes time makes one due, counted from the
   CHECK(first.due(1, 1030));
 }
 
-TEST_CASE(
-    "checkpoints: the table grows as fast as half of what the last one took, and not for ever") {
+TEST_CASE("checkpoints: a late one slows the writers down, and a timely one does not") {
+  constexpr std::size_t kMiB = 1 << 20, kBatch = kMiB / 4;
+  EngineConfig config = member(1, 1);  // with the default sizes of an AP node
+  config.checkpoint_table_bytes = 40 * kMiB;
+  config.memtable_bytes_max = 96 * kMiB;
+  for (const Micros usual : {kSecond, 10 * kSecond}) {
+    CheckpointSchedule schedule(config);
+    schedule.begun(40 * kMiB, 0);
+    schedule.done(usual);
+    schedule.begun(40 * kMiB, usual);
+    // This writer fills the next memtable just as the checkpoint ends.
+    for (Micros mib = 0; mib <= 40; ++mib) {
+      CHECK(schedule.has_room(static_cast<std::size_t>(mib) * kMiB, usual + usual * mib / 40));
+    }
+    // This one takes all room, while the checkpoint lasts four times as long as usual.
+    std::size_t bytes = 0;
+    Micros served_at = usual, longest_wait = 0;
+    for (Micros now = usual; now < 5 * usual; now += kTick) {
+      for (; schedule.has_room(bytes, now); served_at = now) bytes += kBatch;
+      longest_wait = std::max(longest_wait, now - served_at);
+    }
+    CHECK(longest_wait < usual / 3);
+    CHECK(bytes <= 56 * kMiB);
+  }
+}
+
+TEST_CASE("checkpoints: the memtable is bounded without a memory limit too") {
   CheckpointSchedule schedule(member(1, 1));  // of 900 bytes
   schedule.begun(900, 0);
-  CHECK(schedule.has_room(1799, 0));  // two parts at once
-  CHECK(!schedule.has_room(1800, kSecond));
-  schedule.done(kSecond);
-  schedule.begun(1800, kSecond);
-  CHECK(!schedule.has_room(1800, kSecond));
-  CHECK(schedule.has_room(2249, 2 * kSecond));
-  CHECK(!schedule.has_room(2250, 2 * kSecond));
-  CHECK(schedule.has_room(7199, 100 * kSecond));
-  CHECK(!schedule.has_room(7200, 100 * kSecond));
+  CHECK(schedule.has_room(7100, 100 * kSecond));
+  CHECK(!schedule.has_room(7200, 100'000 * kSecond));
 }
 
 TEST_CASE("checkpoints: both memtables together stay within their limit") {
@@ -75,12 +93,12 @@ TEST_CASE("checkpoints: both memtables together stay within their limit") {
   schedule.begun(900, 0);
   schedule.done(kSecond);
   schedule.begun(900, kSecond);
-  CHECK(schedule.has_room(899, kSecond));
-  CHECK(!schedule.has_room(900, kSecond));
-  CHECK(schedule.has_room(1199, 100 * kSecond));
-  CHECK(!schedule.has_room(1200, 100 * kSecond));
+  CHECK(schedule.has_room(399, kSecond));
+  CHECK(!schedule.has_room(400, kSecond));
+  CHECK(schedule.has_room(1199, 1000 * kSecond));
+  CHECK(!schedule.has_room(1200, 1000 * kSecond));
   schedule.begun(5000, 100 * kSecond);  // one large request
-  CHECK(schedule.has_room(300, 100 * kSecond));
+  CHECK(schedule.has_room(300, 101 * kSecond));
   CHECK(!schedule.has_room(450, 200 * kSecond));
 }
 
@@ -97,10 +115,10 @@ TEST_CASE("checkpoint schedule: the stores of a node share the memtable sizes") 
   }
   CHECK(!large.due(800, 0));
   large.begun(900, 0);
-  CHECK(large.has_room(899, 0));
+  CHECK(large.has_room(399, 0));
   small.begun(800, 0);
-  CHECK(large.has_room(299, 0));
-  CHECK(!large.has_room(400, 0));
+  CHECK(large.has_room(132, 0));
+  CHECK(!large.has_room(133, 0));
   small.done(1);
-  CHECK(large.has_room(899, 1));
+  CHECK(large.has_room(399, 1));
 }

@@ -19,6 +19,7 @@ TEST_CASE("ap backpressure: a slow disk that makes progress is not stalled") {
     pressure.appended(1);
     for (int tick = 0; tick < 4 * kSecondTicks; ++tick) pressure.tick();
     CHECK(!pressure.overloaded());
+    pressure.became_durable();
     pressure.completed();
     CHECK(!pressure.congested());
   }
@@ -41,6 +42,42 @@ TEST_CASE("ap backpressure: a hung disk gives unknown, then refusals, and recove
   CHECK(world.run_until_equal(5 * kSecondTicks) >= 0);
   CHECK(world.get(0, put, "request").outcome == Outcome::kOk);
   CHECK(!world.read(1, "refused"));
+}
+
+TEST_CASE("ap backpressure: a late checkpoint delays writes and expiry, and is no hung disk") {
+  EngineWorld world(1);
+  world.hold_checkpoints(0, true);
+  world.put(0, "expiring", "v");
+  world.run_data(0, {"pexpire", "expiring", "22000"});
+  world.run(20 * kSecondTicks);
+  const std::string megabyte(std::size_t{1} << 20, 'v');
+  std::size_t keys = 0;
+  const auto write = [&] { return world.submit(0, PutRequest{std::to_string(keys++), megabyte}); };
+  const auto write_and_wait = [&] {
+    const auto reply = write();
+    CHECK((!*reply || (*reply)->outcome == Outcome::kFailed));
+    world.run(kSecondTicks);
+    REQUIRE(reply->has_value());
+    return **reply;
+  };
+  while (world.status(0).table_bytes < 8 * kCheckpointTableBytes) write();
+  const Revision revision = world.status(0).revision;
+  for (int second = 0; second < 10; ++second) {
+    CHECK(write_and_wait().outcome == Outcome::kOk);
+    CHECK(!world.engine(0).stalled());
+  }
+  CHECK(world.status(0).revision.value == revision.value + 10);
+
+  Reply last;
+  for (int second = 0; second < 32; ++second) last = write_and_wait();
+  CHECK(last.reason == Reason::kOverloaded);
+  CHECK(last.detail.contains("is overloaded"));
+  CHECK(world.engine(0).stalled());
+  const Revision before_expiry = world.status(0).revision;
+  world.hold_checkpoints(0, false);
+  world.run(2 * kSecondTicks);
+  CHECK(world.status(0).revision > before_expiry);
+  CHECK(world.put(0, "k", "v").outcome == Outcome::kOk);
 }
 
 TEST_CASE("ap backpressure: a hung disk accepts a bounded amount of replication") {

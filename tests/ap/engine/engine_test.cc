@@ -317,7 +317,7 @@ TEST_CASE("ap engine: a full disk refuses writes with the reason and keeps readi
 TEST_CASE("ap engine: writes wait for a disk that is slower, and memory has a bound") {
   for (const Durability durability : {Durability::kSync, Durability::kNone}) {
     CAPTURE(to_text(durability));
-    EngineWorld world(2, durability);
+    EngineWorld world(2, durability, 5 * kCheckpointTableBytes / 2);  // as in a server
     PutRequest put;
     put.value = std::string(1024 * 1024, 'v');
     const auto write = [&](std::size_t node) {
@@ -338,6 +338,7 @@ TEST_CASE("ap engine: writes wait for a disk that is slower, and memory has a bo
     }
     const auto before = world.status(1).peers[0].lacks;
     CHECK(before > 0);
+    for (int pending_mib = 0; pending_mib < 32; ++pending_mib) write(0);
     CHECK(world.put(0, "refused", "v").reason == Reason::kOverloaded);
     world.hold_checkpoints(0, false);
     world.run(2);

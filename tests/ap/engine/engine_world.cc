@@ -31,8 +31,8 @@ struct EngineWorld::Node final : Sender {
   std::unique_ptr<Engine> engine;
 };
 
-EngineWorld::EngineWorld(std::size_t nodes, Durability durability)
-    : durability_(durability), first_(nodes) {
+EngineWorld::EngineWorld(std::size_t nodes, Durability durability, std::size_t memtable_bytes_max)
+    : durability_(durability), memtable_bytes_max_(memtable_bytes_max), first_(nodes) {
   set_trace_level(Level::kOff);
   for (std::size_t i = 0; i < nodes; ++i) newcomer();
   for (std::size_t i = 0; i < nodes; ++i) start(i);
@@ -76,6 +76,7 @@ void EngineWorld::start(std::size_t i) {
     if (m < first_ || m == i) config.members.push_back({id(m), "n" + std::to_string(m + 1)});
   }
   config.checkpoint_interval = kSecond;
+  config.memtable_bytes_max = memtable_bytes_max_;
   config.seed = i;
   config.cluster_version = [this] { return cluster_version; };
   node.clocks = ClockOffsets();

@@ -22,7 +22,8 @@ inline constexpr int kSecondTicks = 100;
 
 class EngineWorld {
  public:
-  explicit EngineWorld(std::size_t nodes, Durability durability = Durability::kSync);
+  explicit EngineWorld(std::size_t nodes, Durability durability = Durability::kSync,
+                       std::size_t memtable_bytes_max = SIZE_MAX);
   ~EngineWorld();
 
   Engine& engine(std::size_t i);
@@ -92,6 +93,7 @@ class EngineWorld {
   bool passes(std::size_t a, std::size_t b) const;
 
   Durability durability_;
+  std::size_t memtable_bytes_max_ = SIZE_MAX;
   Rng rng_{1};
   std::vector<std::unique_ptr<Node>> nodes_;
   std::size_t first_ = 0;  // so many formed the cluster

@@ -34,9 +34,9 @@ TEST_CASE("wal writer: a reply waits for the records of its turn and of earlier 
   }
   SUBCASE("or the disk stalls") {
     released(1);
-    while (!wal.pressure().stalled()) {
+    for (Micros waited = kTick; !wal.pressure().stalled(); waited += kTick) {
       const WalWriter::Abandoned replies = wal.tick();
-      CHECK(replies.durable.size() == (wal.pressure().stalled() ? 2 : 0));
+      CHECK(replies.durable.size() == (waited == Backpressure::kReplyDelayMax ? 2 : 0));
       CHECK(replies.uncertain.size() == (wal.pressure().stalled() ? 1 : 0));
     }
     CHECK(wal.pop_durable().outputs.replies.empty());
