@@ -33,6 +33,18 @@ std::optional<ErasedRanges::Range> ErasedRanges::find(ByteView key) const {
   return Range{at->second, at->first};
 }
 
+std::optional<ErasedRanges::Range> ErasedRanges::find_below(ByteView bound) const {
+  const auto at = ends_.lower_bound(bound);
+  if (at == ends_.end() || at->second >= bound) return std::nullopt;
+  return Range{at->second, at->first};
+}
+
+std::optional<ErasedRanges::Range> ErasedRun::begin(ByteView bound, bool backwards) {
+  bound_ = bound;
+  backwards_ = backwards;
+  return backwards ? ranges_.find_below(bound) : ranges_.find(bound);
+}
+
 bool ErasedRun::extend(ByteView key) {
   if (length_++ == 0) first_ = key;
   last_ = key;
@@ -41,7 +53,10 @@ bool ErasedRun::extend(ByteView key) {
 }
 
 void ErasedRun::record() {
-  ranges_.add({std::string(std::min(first_, last_)), std::string(std::max(first_, last_)) + '\0'});
+  ErasedRanges::Range range{std::string(std::min(first_, last_)),
+                            std::string(std::max(first_, last_)) + '\0'};
+  if (!bound_.empty()) (backwards_ ? range.to : range.from) = bound_;
+  ranges_.add(std::move(range));
 }
 
 }  // namespace capstan

@@ -29,6 +29,8 @@ class ErasedRanges {
   // Splits the range that contains `key`, because the key may have a live row now.
   void exclude(ByteView key);
   std::optional<Range> find(ByteView key) const;
+  // The range that contains the keys just below `bound`.
+  std::optional<Range> find_below(ByteView bound) const;
 
   bool empty() const { return ends_.empty(); }
   void clear() { ends_.clear(); }
@@ -43,6 +45,9 @@ class ErasedRun {
  public:
   explicit ErasedRun(ErasedRanges& ranges) : ranges_(ranges) {}
 
+  // The scan starts at `bound`, which must stay valid until end(). Returns a range to skip first.
+  // A run before the first live row is recorded from the bound on, so a queue needs only one pass.
+  std::optional<ErasedRanges::Range> begin(ByteView bound, bool backwards);
   // The scan is at an erased row, whose key must stay valid until end(). Returns false if the scan
   // should stop and resume beyond take_known_range().
   bool extend(ByteView key);
@@ -51,6 +56,7 @@ class ErasedRun {
   void end() {
     if (length_ >= kLength) record();
     length_ = 0;
+    bound_ = {};
   }
 
  private:
@@ -61,6 +67,8 @@ class ErasedRun {
 
   ErasedRanges& ranges_;
   ByteView first_, last_;
+  ByteView bound_;  // empty after the first live row
+  bool backwards_ = false;
   std::size_t length_ = 0;
   std::optional<ErasedRanges::Range> known_;
 };

@@ -4,6 +4,7 @@
 #include <bit>
 #include <cstring>
 
+#include "core/storage/memtable_index.h"
 #include "core/util/check.h"
 #include "core/util/hash.h"
 #include "core/util/sliced_task.h"
@@ -33,10 +34,7 @@ std::uint64_t head_of(ByteView key) {
   return __builtin_bswap64(head);
 }
 
-struct SortItem {
-  std::uint64_t head;
-  const Memtable::Row* row;
-};
+}  // namespace
 
 // Sorts distinct keys that agree in their first `depth` bytes. Comparing whole keys would miss the
 // cache each time, so this sorts by eight bytes at once and then descends into the ties.
@@ -59,7 +57,8 @@ void sort_by_key(std::span<SortItem> items, std::size_t depth) {
   }
 }
 
-}  // namespace
+Memtable::Memtable() = default;
+Memtable::~Memtable() = default;
 
 // Aligned for a Row. A value beyond a quarter of a block gets memory of its own.
 char* Memtable::allocate(std::size_t bytes) {
@@ -94,8 +93,7 @@ void Memtable::clear() {
   copied_ = 0;
   rows_.clear();
   run_.clear();
-  indexes_.reset();
-  indexed_ = {};
+  indexes_ = {};
   savepoint_number_ = 0;
 }
 
@@ -235,40 +233,15 @@ void Memtable::expect(Space space, std::span<const ByteView> keys) const {
   }
 }
 
-Memtable::Index& Memtable::index_of(Space space) const {
-  if (indexes_ == nullptr) indexes_ = std::make_unique<Indexes>();
-  Index*& index = indexes_->of_space[static_cast<std::size_t>(space)];
-  if (index == nullptr)
-    index = std::pmr::polymorphic_allocator(&indexes_->pool).new_object<Index>();
-  return *index;
+const MemtableIndex& Memtable::index(Space space, ByteView from, ByteView to) const {
+  sort_some(space, SIZE_MAX, from, to);
+  return *indexes_[static_cast<std::size_t>(space)];
 }
 
-const Memtable::Index& Memtable::index(Space space) const {
-  static const Index kEmpty;  // an empty memtable may be shared between threads
-  if (rows_.empty()) return kEmpty;
-  sort_some(space, rows_.size());
-  return index_of(space);
-}
-
-bool Memtable::sort_some(Space space, std::size_t rows_max) const {
-  Index& index = index_of(space);
-  std::size_t& indexed = indexed_[static_cast<std::size_t>(space)];
-  constexpr std::size_t kSkipsPerRow = 16;  // a row of another space costs this much less
-  std::vector<SortItem> items;
-  for (std::size_t work = 0; indexed < rows_.size() && work / kSkipsPerRow < rows_max; ++indexed) {
-    const Row* row = rows_[indexed];
-    work += row->space == space ? kSkipsPerRow : 1;
-    if (row->space == space) items.push_back({0, row});
-  }
-  // In key order, an insertion needs no search or follows a path that is still in the CPU cache.
-  sort_by_key(items, 0);
-  auto next = index.end();
-  for (const SortItem& item : items) {
-    const auto inserted = index.emplace_hint(next, item.row->key, item.row);
-    // Stepping from the last node would climb the whole tree.
-    next = inserted == std::prev(index.end()) ? index.end() : std::next(inserted);
-  }
-  return indexed == rows_.size();
+bool Memtable::sort_some(Space space, std::size_t rows_max, ByteView from, ByteView to) const {
+  std::unique_ptr<MemtableIndex>& index = indexes_[static_cast<std::size_t>(space)];
+  if (index == nullptr) index = std::make_unique<MemtableIndex>(space);
+  return index->update(rows_, from, to, rows_max);
 }
 
 void Memtable::each(const std::function<bool(const ChangeRef&)>& visit) const {
@@ -343,9 +316,9 @@ void Memtable::remove_newest_row() {
   rows_.pop_back();
   if (copied_ > 0) next_slots_.clear();  // the successor starts over
   copied_ = 0;
-  const auto space = static_cast<std::size_t>(row.space);
-  if (indexed_[space] > rows_.size()) index_of(row.space).erase(row.key);
-  for (std::size_t& indexed : indexed_) indexed = std::min(indexed, rows_.size());
+  for (const std::unique_ptr<MemtableIndex>& index : indexes_) {
+    if (index != nullptr) index->remove_newest(row, rows_.size());
+  }
   // Linear probing allows no gap between a row and its home slot, so later rows move back.
   const std::size_t mask = slots_.size() - 1;
   std::size_t gap = slot_of(hash_of(row.space, row.key), row.space, row.key);

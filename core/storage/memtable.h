@@ -4,7 +4,7 @@
 //
 //   put ─► arena (rows, keys, values) ◄─ slots: open addressing, hash beside the pointer
 //                  ▲                  ◄─ run: the rows of history, which come in order
-//   scan ─► a map a space, brought up to date first;   the keeper sorts a copy of the pointers
+//   scan ─► an index per space, updated first; the keeper sorts a copy of the pointers
 //
 // Why not a tree alone: a put of the consistent path touches three rows and reads one; in a tree of
 // many MiB each of these costs ten cache misses, here one or two. A write that no scan follows is
@@ -19,7 +19,6 @@
 #include <functional>
 #include <map>
 #include <memory>
-#include <memory_resource>
 #include <mutex>
 #include <optional>
 #include <span>
@@ -32,6 +31,8 @@
 
 namespace capstan {
 
+class MemtableIndex;  // core/storage/memtable_index.h
+
 class Memtable final : public ChangeSource {
  public:
   struct Row {
@@ -43,12 +44,14 @@ class Memtable final : public ChangeSource {
     std::uint32_t size, capacity;
     ByteView value() const { return {data, size}; }
   };
-  using Index = std::pmr::map<ByteView, const Row*>;
   using Run = std::vector<std::pair<ByteView, Row*>>;
 
   // Each new key of such a space is above all before it. What was put last may be erased, or put
   // anew, while it is here.
   static constexpr bool comes_in_order(Space space) { return space == Space::kHistory; }
+
+  Memtable();
+  ~Memtable() override;
 
   void set(Space space, ByteView key, std::optional<ByteView> value);
   const Row* find(Space space, ByteView key) const;
@@ -58,10 +61,11 @@ class Memtable final : public ChangeSource {
   void expect(Space space, std::span<const ByteView> keys) const;
   // All rows of a space that comes in order.
   const Run& run() const { return run_; }
-  // All rows of any other by key. On the thread that writes, or wrote, this part.
-  const Index& index(Space space) const;
+  // The rows of any other by key, at least those in [from, to). On the thread that writes, or
+  // wrote, this part.
+  const MemtableIndex& index(Space space, ByteView from, ByteView to) const;
   // Does the work of index() for at most `rows_max` rows. Returns whether none is left.
-  bool sort_some(Space space, std::size_t rows_max) const;
+  bool sort_some(Space space, std::size_t rows_max, ByteView from = {}, ByteView to = {}) const;
   // On any thread, once nobody writes any more.
   void each(const std::function<bool(const ChangeRef&)>& visit) const override;
 
@@ -102,14 +106,6 @@ class Memtable final : public ChangeSource {
   };
   static constexpr std::size_t kSpaces = static_cast<std::size_t>(Space::kCount);
 
-  // The nodes of the maps are freed all at once with their pool. Freeing them one by one would hold
-  // the event loop after a large checkpoint, so the maps are never destroyed.
-  struct Indexes {
-    std::pmr::unsynchronized_pool_resource pool;
-    std::array<Index*, kSpaces> of_space{};
-  };
-
-  Index& index_of(Space space) const;
   char* allocate(std::size_t bytes);
   Row* new_row(Space space, ByteView key);
   void store(Row& row, std::optional<ByteView> value);
@@ -141,8 +137,7 @@ class Memtable final : public ChangeSource {
 
   // The loop's own; the keeper never looks.
   mutable Row* last_found_ = nullptr;  // a command reads a row and then writes it
-  mutable std::unique_ptr<Indexes> indexes_;
-  mutable std::array<std::size_t, kSpaces> indexed_{};  // a space's rows_ below it are indexed
+  mutable std::array<std::unique_ptr<MemtableIndex>, kSpaces> indexes_;
 
   // The successor of slots_ is built a little with each new row, so that growing causes no pause.
   // It has the rows of the first `copied_` slots.

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "core/storage/memtable_index.h"
 #include "core/util/check.h"
 #include "core/util/sliced_task.h"
 
@@ -15,75 +16,62 @@ constexpr std::size_t kPreparedRowsMax = 4096;
 // For a job of core/util/sliced_task.h, which may be suspended here.
 void count_row_access(std::size_t bytes) { SlicedTask::count_work(1 + bytes / 1024); }
 
-// Walks one range of active and frozen as one ordered list; where both have a key, active wins.
-// `Iterator` runs up or down, and `before` says which of two keys it meets first.
-template <class Iterator, class Before>
-class Overlay {
+// One pass of a scan. For each key, the active memtable overrides the frozen one, and both override
+// the base.
+class ScanPass {
  public:
-  struct Side {
-    Iterator at, end;
-    bool done() const { return at == end; }
+  struct Memory {
+    MemtableCursor active, frozen;
   };
-  Overlay(Side active, Side frozen, Before before)
-      : active_(active), frozen_(frozen), before_(before) {}
 
-  bool done() const { return active_.done() && frozen_.done(); }
-  ByteView key() const { return front().at->first; }
-  const Memtable::Row& row() const { return *front().at->second; }
-  void next() {
-    const bool both = !active_.done() && !frozen_.done() && active_.at->first == frozen_.at->first;
-    if (both) {
-      ++active_.at;
-      ++frozen_.at;
-    } else {
-      ++(&front() == &active_ ? active_ : frozen_).at;
-    }
+  ScanPass(const Memory& memory, bool backwards, const Visitor& visit, ErasedRun& erased,
+           std::uint64_t& work)
+      : memory_(memory), backwards_(backwards), visit_(visit), erased_(erased), work_(work) {
+    select();
   }
-
- private:
-  const Side& front() const {
-    if (active_.done()) return frozen_;
-    if (frozen_.done()) return active_;
-    const ByteView ours = active_.at->first, theirs = frozen_.at->first;
-    return before_(theirs, ours) ? frozen_ : active_;
-  }
-  Side active_, frozen_;
-  Before before_;
-};
-
-// Lays what is in memory over what the base says; both come in the order of `before`.
-template <class Walk, class Before>
-class Merge {
- public:
-  Merge(Walk& memory, Before before, const Visitor& visit, ErasedRun& erased, std::uint64_t& work)
-      : memory_(memory), before_(before), visit_(visit), erased_(erased), work_(work) {}
 
   // The next row of the base. False: the visitor has had enough.
   bool row(ByteView key, ByteView value) {
     work_ += kTableRowWork + key.size() + value.size();
-    while (!memory_.done() && before_(memory_.key(), key)) {
-      if (!show_memory()) return false;
+    while (next_->row() != nullptr) {
+      const int order = compare(next_->row()->key, key);
+      if (order > 0) break;
+      if (!show_memory() || order == 0) return more_;
     }
-    if (!memory_.done() && memory_.key() == key) return show_memory();
     erased_.end();
     return more_ = visit_(key, value);
   }
   // The base has no more.
   void finish() {
-    while (more_ && !memory_.done()) show_memory();
+    while (more_ && next_->row() != nullptr) show_memory();
   }
 
  private:
+  int compare(ByteView a, ByteView b) const { return backwards_ ? b.compare(a) : a.compare(b); }
+
+  void select() {
+    auto& [active, frozen] = memory_;
+    next_ = &active;
+    if (frozen.row() == nullptr) return;
+    const int order = active.row() == nullptr ? 1 : compare(active.row()->key, frozen.row()->key);
+    if (order == 0) frozen.next();
+    if (order > 0) next_ = &frozen;
+  }
+
   bool show_memory() {
-    const Memtable::Row& row = memory_.row();
+    const Memtable::Row& row = *next_->row();
     work_ += kTableRowWork + row.key.size() + (row.erased ? 0 : row.size);
     if (!row.erased) erased_.end();
     more_ = row.erased ? erased_.extend(row.key) : visit_(row.key, row.value());
-    memory_.next();
-    return more_;
+    if (!more_) return false;
+    next_->next();
+    select();
+    return true;
   }
-  Walk& memory_;
-  Before before_;
+
+  Memory memory_;
+  MemtableCursor* next_ = nullptr;  // the one whose row comes first
+  const bool backwards_;
   const Visitor& visit_;
   ErasedRun& erased_;
   std::uint64_t& work_;
@@ -182,56 +170,6 @@ std::optional<std::string> Table::get_from_base(Space space, ByteView key) const
   return std::nullopt;
 }
 
-namespace {
-
-Memtable::Index::const_iterator first_from(const Memtable::Index& rows, ByteView key) {
-  return rows.lower_bound(key);
-}
-Memtable::Run::const_iterator first_from(const Memtable::Run& rows, ByteView key) {
-  return std::ranges::lower_bound(rows, key, {}, &Memtable::Run::value_type::first);
-}
-
-}  // namespace
-
-template <class Rows>
-void Table::scan_over(const Rows& active, const Rows& frozen, Space space, ByteView from,
-                      ByteView to, const Visitor& visit, ErasedRun& erased) const {
-  using Up = Overlay<typename Rows::const_iterator, std::less<ByteView>>;
-  const auto side = [&](const Rows& rows) {
-    return
-        typename Up::Side{first_from(rows, from), to.empty() ? rows.end() : first_from(rows, to)};
-  };
-  Up memory(side(active), side(frozen), std::less<ByteView>());
-  Merge merge(memory, std::less<ByteView>(), visit, erased, work_);
-  const Status scanned = base_.scan(
-      space, from, to, [&](ByteView key, ByteView value) { return merge.row(key, value); });
-  if (!scanned) return failed(scanned.error());
-  merge.finish();
-}
-
-template <class Rows>
-void Table::scan_back_over(const Rows& active, const Rows& frozen, Space space, ByteView from,
-                           ByteView to, const Visitor& visit, ErasedRun& erased) const {
-  using Down = Overlay<typename Rows::const_reverse_iterator, std::greater<ByteView>>;
-  const auto side = [&](const Rows& rows) {
-    const auto end = to.empty() ? rows.end() : first_from(rows, to);
-    return typename Down::Side{std::make_reverse_iterator(end),
-                               std::make_reverse_iterator(first_from(rows, from))};
-  };
-  Down memory(side(active), side(frozen), std::greater<ByteView>());
-  Merge merge(memory, std::greater<ByteView>(), visit, erased, work_);
-  const Status scanned = base_.scan_back(
-      space, from, to, [&](ByteView key, ByteView value) { return merge.row(key, value); });
-  if (!scanned) return failed(scanned.error());
-  merge.finish();
-}
-
-namespace {
-
-const Memtable kNoRows;
-
-}  // namespace
-
 void Table::scan(Space space, ByteView from, ByteView to, const Visitor& visit) const {
   scan_in_slices(space, from, to, false, visit);
 }
@@ -244,7 +182,7 @@ void Table::scan_back(Space space, ByteView from, ByteView to, const Visitor& vi
 void Table::scan_in_slices(Space space, ByteView from, ByteView to, bool backwards,
                            const Visitor& visit) const {
   if (!SlicedTask::can_suspend()) return scan_range(space, from, to, backwards, visit);
-  while (!Memtable::comes_in_order(space) && !prepare_scan(space)) {
+  while (!Memtable::comes_in_order(space) && !prepare_range(space, from, to)) {
     SlicedTask::count_work(kPreparedRowsMax);
   }
   std::optional<std::string> last;  // the row at which a pass has stopped
@@ -270,36 +208,37 @@ void Table::scan_in_slices(Space space, ByteView from, ByteView to, bool backwar
 // Each pass ends at a range that is known to be erased, and the next pass begins beyond it.
 void Table::scan_range(Space space, ByteView from, ByteView to, bool backwards,
                        const Visitor& visit) const {
-  const Memtable& frozen = frozen_ == nullptr ? kNoRows : *frozen_;
   // An amendment adds rows to Space::kMeta without put(), so that space keeps no ranges.
   ErasedRanges unkept;
   ErasedRun erased(space == Space::kMeta ? unkept : erased_in(space));
-  const auto pass = [&](const auto& newer, const auto& older) {
-    if (backwards) return scan_back_over(newer, older, space, from, to, visit, erased);
-    scan_over(newer, older, space, from, to, visit, erased);
-  };
   count_backend_access();
-  std::optional<ErasedRanges::Range> skipped;
-  while (to.empty() || from < to) {
-    if (Memtable::comes_in_order(space)) {
-      pass(active_->run(), frozen.run());
-    } else {
-      pass(active_->index(space), frozen.index(space));
-    }
-    skipped = erased.take_known_range();
-    if (!skipped) break;
-    if (backwards) {
+  std::optional<ErasedRanges::Range> skipped = erased.begin(backwards ? to : from, backwards);
+  do {
+    if (skipped && backwards) {
+      if (skipped->from.empty()) break;
       to = skipped->from;
-    } else {
+    } else if (skipped) {
       from = skipped->to;
     }
-  }
+    if (!to.empty() && from >= to) break;
+    ScanPass pass({{active_.get(), space, from, to, backwards},
+                   {frozen_.get(), space, from, to, backwards}},
+                  backwards, visit, erased, work_);
+    const Visitor merge = [&pass](ByteView key, ByteView value) { return pass.row(key, value); };
+    const Status scanned =
+        backwards ? base_.scan_back(space, from, to, merge) : base_.scan(space, from, to, merge);
+    if (!scanned) return failed(scanned.error());
+    pass.finish();
+    skipped = erased.take_known_range();
+  } while (skipped);
   erased.end();
 }
 
-bool Table::prepare_scan(Space space) const {
-  return (frozen_ == nullptr || frozen_->sort_some(space, kPreparedRowsMax)) &&
-         active_->sort_some(space, kPreparedRowsMax);
+bool Table::prepare_scan(Space space) const { return prepare_range(space, {}, {}); }
+
+bool Table::prepare_range(Space space, ByteView from, ByteView to) const {
+  return (frozen_ == nullptr || frozen_->sort_some(space, kPreparedRowsMax, from, to)) &&
+         active_->sort_some(space, kPreparedRowsMax, from, to);
 }
 
 void Table::scan_live_cells(ByteView from, ByteView to, bool (*is_tombstone)(ByteView),
@@ -310,14 +249,19 @@ void Table::scan_live_cells(ByteView from, ByteView to, bool (*is_tombstone)(Byt
   const auto end_run = [&] {
     if (std::exchange(length, 0) >= kRunMin && !has_savepoint_) tombstones_.add(run);
   };
-  for (std::string start(from); to.empty() || start < to;) {
+  // The first run begins at `from`, so that the next scan from there jumps at once.
+  std::optional<ErasedRanges::Range> skipped = tombstones_.find(from);
+  bool is_first_run = true;
+  for (std::string start = skipped ? std::move(skipped->to) : std::string(from);
+       to.empty() || start < to;) {
     std::optional<ErasedRanges::Range> known;
     scan(Space::kCell, start, to, [&](ByteView key, ByteView value) {
       if (!is_tombstone(value)) {
         end_run();
+        is_first_run = false;
         return visit(key, value);
       }
-      if (length++ == 0) run.from = key;
+      if (length++ == 0) run.from = is_first_run ? from : key;
       if (length >= kRunMin) run.to.assign(key).push_back('\0');
       if (length % kRunMin == 0) known = tombstones_.find(key);
       return !known;
@@ -335,7 +279,9 @@ void Table::roll_back() {
       [this](const Memtable::Row& row) { erased_in(row.space).exclude(row.key); });
   active_->roll_back();
   // A scan between two slices may have passed rows that are restored now.
-  if (SlicedTask::has_resumed()) erased_ = {};
+  if (!SlicedTask::has_resumed()) return;
+  erased_ = {};
+  tombstones_.clear();
 }
 
 Table::Frozen Table::freeze() {

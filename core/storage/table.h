@@ -139,13 +139,7 @@ class Table {
   void scan_range(Space space, ByteView from, ByteView to, bool backwards,
                   const Visitor& visit) const;
   ErasedRanges& erased_in(Space space) const { return erased_[static_cast<std::size_t>(space)]; }
-  // `Rows` is Memtable::Index or Memtable::Run.
-  template <class Rows>
-  void scan_over(const Rows& active, const Rows& frozen, Space space, ByteView from, ByteView to,
-                 const Visitor& visit, ErasedRun& erased) const;
-  template <class Rows>
-  void scan_back_over(const Rows& active, const Rows& frozen, Space space, ByteView from,
-                      ByteView to, const Visitor& visit, ErasedRun& erased) const;
+  bool prepare_range(Space space, ByteView from, ByteView to) const;
 
   const Base& base_;
   MemtableReuse parts_;

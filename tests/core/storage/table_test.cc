@@ -230,6 +230,60 @@ TEST_CASE("table: no row is lost while the hash table grows between rollbacks") 
   }
 }
 
+TEST_CASE("table: nested scans of partly sorted rows are those of a std::map, through rollbacks") {
+  for (std::uint64_t seed = 1; seed <= 6; ++seed) {
+    INFO("seed ", seed);
+    Rng rng(seed);
+    MemoryBase base;
+    Table table(base);
+    Twin twin;
+    const auto any_key = [&] { return "am\xff"[rng.below(3)] + std::to_string(rng.below(2000)); };
+    const auto check_scan = [&](const auto& meanwhile) {
+      const std::string from = any_key();
+      const std::string to = rng.chance(0.2) ? any_key() : from.substr(0, 1) + "9";
+      Rows got;
+      const Visitor visit = [&](ByteView key, ByteView value) {
+        got.emplace_back(key, value);
+        if (got.size() == 3) meanwhile();
+        return true;
+      };
+      if (rng.chance(0.5)) {
+        table.scan(Space::kNow, from, to, visit);
+      } else {
+        table.scan_back(Space::kNow, from, to, visit);
+        std::ranges::reverse(got);
+      }
+      REQUIRE((got == in_range(twin, Space::kNow, from, to)));
+    };
+    for (int round = 0; round < 30; ++round) {
+      const Twin before = twin;
+      table.set_savepoint();
+      for (std::uint64_t rows = rng.below(400); rows > 0; --rows) {
+        const std::string key = any_key();
+        table.put(Space::kNow, key, twin[{Space::kNow, key}] = std::to_string(round));
+        table.put(Space::kOrder, key, "");
+      }
+      check_scan([&] { check_scan([] {}); });
+      if (rng.chance(0.5)) {
+        table.roll_back();
+        twin = before;
+      } else {
+        table.release_savepoint();
+      }
+      if (round == 20) table.freeze();
+    }
+  }
+}
+
+TEST_CASE("table: a scan does not sort the keys with another first byte") {
+  MemoryBase base;
+  Table table(base);
+  for (int i = 0; i < 5000; ++i) table.put(Space::kNow, "k" + std::to_string(i), "v");
+  table.scan(Space::kNow, "x", "y", [](ByteView, ByteView) { return true; });
+  CHECK(!table.prepare_scan(Space::kNow));
+  CHECK(table.prepare_scan(Space::kNow));
+}
+
 TEST_CASE("table: a frozen part is sorted, has no key twice, and does not change") {
   MemoryBase base;
   Table table(base);
