@@ -356,15 +356,22 @@ void CountedTree::erase_subtree(Table& table, std::uint64_t node) const {
 bool CountedTree::walk_subtree(const Table& table, std::uint64_t node, std::size_t& skip,
                                bool backwards, const KeyVisitor& visit) const {
   const std::string bytes = load(table, node);
-  std::vector<NodeEntry> entries = node_entries(bytes);
-  if (backwards) std::ranges::reverse(entries);
-  for (const NodeEntry& entry : entries) {
+  const auto walk_entry = [&](const NodeEntry& entry) {
     if (skip >= entry.count) {
       skip -= entry.count;
-    } else if (is_leaf_node(bytes) ? !visit(entry.key)
-                                   : !walk_subtree(table, entry.child, skip, backwards, visit)) {
-      return false;
+      return true;
     }
+    return is_leaf_node(bytes) ? visit(entry.key)
+                               : walk_subtree(table, entry.child, skip, backwards, visit);
+  };
+  if (backwards) {
+    const std::vector<NodeEntry> entries = node_entries(bytes);
+    return std::all_of(entries.rbegin(), entries.rend(), walk_entry);
+  }
+  for (std::size_t at = kNodeHeaderBytes; at < bytes.size();) {
+    const NodeEntry entry = node_entry_at(bytes, at);
+    if (!walk_entry(entry)) return false;
+    at = entry.end;
   }
   return true;
 }

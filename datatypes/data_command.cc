@@ -596,14 +596,16 @@ DataResult run_data(DataStore& store, const DataRequest& request) {
   const bool clears = writes && !store.context().legacy_rules();
   std::optional<Args> visible;
   if (store.context().expires()) {
-    command->each_key(visible.emplace(request.args), [&](std::string& key) {
+    command->each_key(request.args, [&](const std::string& key) {
       if (!has_ended(store, key)) {
         // Release 0.1.0 and concurrent AP removals can leave the TTL of an empty collection.
         if (clears && command->adds()) clear_metadata_if_empty(store, key);
       } else if (writes) {
         end_key(store, key);
       } else {
-        key = kElementArea;  // which no client's key can be: there is nothing
+        if (!visible) visible = request.args;
+        // No client's key can have this name, so the command finds nothing.
+        (*visible)[static_cast<std::size_t>(&key - request.args.data())] = kElementArea;
       }
     });
   }

@@ -16,6 +16,7 @@
 #include "datatypes/element.h"
 #include "datatypes/expiry.h"
 #include "datatypes/request_budget.h"
+#include "datatypes/type_index.h"
 
 namespace capstan::data {
 
@@ -105,9 +106,10 @@ class Elements {
   // either is there for its own commands.
   bool usable() const {
     if (size() > 0) return true;
-    return !store_.get(key_) && std::ranges::none_of(types_in(store_), [&](DataType other) {
-      return other != type_ &&
-             tally_of(store_.table(), collection_name(key_, other, generation_)) > 0;
+    if (store_.get(key_)) return false;
+    CollectionSizes sizes(key_, generation_);
+    return std::ranges::none_of(types_in(store_), [&](DataType other) {
+      return other != type_ && sizes.of(store_.table(), other) > 0;
     });
   }
   std::string at(const std::string& element) const { return name_ + element; }
@@ -186,9 +188,10 @@ bool each_row(DataStore& store, const std::string& key, const Visit& visit) {
   bool any = store.has(key);
   if (any) visit(key);
   const std::uint64_t generation = generation_of(store, key);
+  CollectionSizes sizes(key, generation);
   for (const DataType type : types_in(store)) {
+    if (sizes.of(store.table(), type) == 0) continue;
     const Elements elements(store, key, type, generation);
-    if (elements.size() == 0) continue;
     std::vector<std::string> all;
     elements.each_name([&](ByteView element) { all.emplace_back(element); });
     for (const std::string& element : all) visit(elements.at(element));
@@ -203,9 +206,10 @@ template <class Visit>
 bool each_row_of_some(DataStore& store, const std::string& key, std::size_t& left,
                       const Visit& visit) {
   const std::uint64_t generation = generation_of(store, key);
+  CollectionSizes sizes(key, generation);
   for (const DataType type : types_in(store)) {
+    if (sizes.of(store.table(), type) == 0) continue;
     const Elements elements(store, key, type, generation);
-    if (elements.size() == 0) continue;
     std::vector<std::string> some;
     if (left > 0) {
       store.names(elements.name(), elements.end(), [&](ByteView name) {
@@ -223,10 +227,9 @@ bool each_row_of_some(DataStore& store, const std::string& key, std::size_t& lef
 
 inline bool has_collection(const DataStore& store, const std::string& key) {
   if (collections(store.table()) == 0) return false;
-  const std::uint64_t generation = generation_of(store, key);
-  return std::ranges::any_of(types_in(store), [&](DataType type) {
-    return tally_of(store.table(), collection_name(key, type, generation)) > 0;
-  });
+  CollectionSizes sizes(key, generation_of(store, key));
+  return std::ranges::any_of(types_in(store),
+                             [&](DataType type) { return sizes.of(store.table(), type) > 0; });
 }
 
 }  // namespace capstan::data

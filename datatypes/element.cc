@@ -26,6 +26,7 @@
 #include "core/util/coding.h"
 #include "datatypes/index_batch.h"
 #include "datatypes/redelivery.h"
+#include "datatypes/type_index.h"
 
 namespace capstan {
 namespace {
@@ -133,6 +134,7 @@ void element_changed(Table& table, IndexBatch& batch, ByteView element,
     const int by = is ? 1 : -1;
     const std::uint64_t count = change(table, collection, by, revision);
     const bool came_or_went = is ? count == 1 : count == 0;
+    if (came_or_went) update_type_index(table, collection, is.has_value());
     if (came_or_went && is_clients(collection)) change(table, kCollections, by);
     if (came_or_went && collection.back() == static_cast<char>(DataType::kStream)) {
       change(table, kStreamIndex, by);

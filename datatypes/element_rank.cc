@@ -47,7 +47,12 @@ ElementOrder::ElementOrder(const DataStore& store, const Elements& elements)
       table_(store.table()),
       collection_(elements.name()),
       size_(tally_of(table_, collection_)) {
-  if (size_ > 0) index_ = rank_index_of(table_, collection_);
+  if (size_ == 0) return;
+  if (static_cast<DataType>(collection_.back()) == DataType::kList) {
+    index_.emplace(std::in_place_type<ListIndex>, table_, collection_);
+  } else {
+    index_ = rank_index_of(table_, collection_);
+  }
   if (!index_ && size_ >= kRankIndexBuildSize) table_.request_index(collection_);
 }
 
@@ -106,10 +111,12 @@ std::vector<std::string> ElementOrder::at(std::span<const std::size_t> ranks) co
   return keys;
 }
 
-ElementOrder::Ranks ElementOrder::ranks_of(const CountedTree& index,
-                                           const SortKeyRange& range) const {
-  const std::size_t begin = range.from.empty() ? 0 : index.rank(table_, range.from);
-  return {begin, range.to ? std::max(begin, index.rank(table_, *range.to)) : size_};
+ElementOrder::Ranks ElementOrder::ranks_of(const Index& index, const SortKeyRange& range) const {
+  const auto rank = [&](ByteView key) {
+    return std::visit([&](const auto& keys) { return keys.rank(table_, key); }, index);
+  };
+  const std::size_t begin = range.from.empty() ? 0 : rank(range.from);
+  return {begin, range.to ? std::max(begin, rank(*range.to)) : size_};
 }
 
 // Charges nothing itself. The visitor may charge.
@@ -120,8 +127,9 @@ void ElementOrder::scan(const SortKeyRange& range, bool backwards, std::size_t s
     const auto [begin, end] = ranks_of(*index_, range);
     if (skip >= end - begin) return;
     std::size_t left = end - begin - skip;
-    index_->walk(table_, skip + (backwards ? size_ - end : begin), backwards,
-                 [&](ByteView key) { return visit(key) && --left > 0; });
+    skip += backwards ? size_ - end : begin;
+    const auto within = [&](ByteView key) { return visit(key) && --left > 0; };
+    std::visit([&](const auto& keys) { keys.walk(table_, skip, backwards, within); }, *index_);
     return;
   }
   // An exceeded budget throws, and an exception must not pass through an engine's scan.
@@ -149,8 +157,9 @@ void ElementOrder::charge_key(ByteView key) const {
 
 std::string element_at(const DataStore& store, const Elements& elements, std::size_t index) {
   std::string element;
-  store.transiently(
-      [&] { element = std::move(ElementOrder(store, elements).at({&index, 1}).front()); });
+  store.transiently([&] {
+    element = std::move(ElementOrder(store, elements).select({}, false, index, 1).at(0));
+  });
   return element;
 }
 

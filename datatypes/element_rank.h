@@ -9,10 +9,12 @@
 #include <optional>
 #include <span>
 #include <string>
+#include <variant>
 #include <vector>
 
 #include "datatypes/counted_tree.h"
 #include "datatypes/data_elements.h"
+#include "datatypes/list_index.h"
 
 namespace capstan::data {
 
@@ -43,11 +45,12 @@ class ElementOrder {
   std::vector<std::string> at(std::span<const std::size_t> ranks) const;
 
  private:
+  using Index = std::variant<CountedTree, ListIndex>;
   struct Ranks {
     std::size_t begin, end;
   };
 
-  Ranks ranks_of(const CountedTree& index, const SortKeyRange& range) const;
+  Ranks ranks_of(const Index& index, const SortKeyRange& range) const;
   void scan(const SortKeyRange& range, bool backwards, std::size_t skip,
             const CountedTree::KeyVisitor& visit) const;
   void charge_seek() const;
@@ -57,7 +60,7 @@ class ElementOrder {
   const Table& table_;
   std::string collection_;
   std::size_t size_;
-  std::optional<CountedTree> index_;
+  std::optional<Index> index_;
 };
 
 // The element at `index` in the order of names. Requires index < elements.size(), and a collection

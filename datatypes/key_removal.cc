@@ -37,7 +37,8 @@ bool remove_key(DataStore& store, const std::string& key, RemovalCause cause,
     if (has_ended(store, key)) return false;
     std::size_t elements = 0;
     if (has_collection(store, key)) {
-      for (const DataType type : types_in(store)) elements += Elements(store, key, type).size();
+      CollectionSizes sizes(key, generation_of(store, key));
+      for (const DataType type : types_in(store)) elements += sizes.of(store.table(), type);
     }
     if (elements > allowance) {
       store.remove_later(key);
@@ -55,11 +56,11 @@ bool remove_key(DataStore& store, const std::string& key, RemovalCause cause,
   const std::uint64_t generation = generation_of(store, key);
   std::vector<std::string> live;
   std::size_t rows = 0;
+  CollectionSizes sizes(key, generation);
   for (const DataType type : types_in(store)) {
-    std::string collection = collection_name(key, type, generation);
-    const std::size_t size = tally_of(store.table(), collection);
+    const std::size_t size = sizes.of(store.table(), type);
     rows += size;
-    if (size > 0) live.push_back(std::move(collection));
+    if (size > 0) live.push_back(collection_name(key, type, generation));
   }
   if (live.empty()) return has_string;
   if (rows <= allowance) {

@@ -5,6 +5,8 @@
 #include <vector>
 
 #include "datatypes/element.h"
+#include "datatypes/list_index.h"
+#include "datatypes/type_index.h"
 
 namespace capstan {
 namespace {
@@ -33,10 +35,6 @@ bool gets_index_when_large(ByteView collection) {
          type == DataType::kSketch;
 }
 
-CountedTree rank_tree(ByteView collection) {
-  return CountedTree(std::string(kRankTreePrefix).append(collection));
-}
-
 std::string rank_build_row(ByteView collection) {
   return std::string(kRankBuildPrefix).append(collection);
 }
@@ -48,9 +46,12 @@ void schedule_rank_build(Table& table, ByteView collection) {
 
 }  // namespace
 
+CountedTree rank_tree(ByteView collection) {
+  return CountedTree(std::string(kRankTreePrefix).append(collection));
+}
+
 std::optional<CountedTree> rank_index_of(const Table& table, ByteView collection) {
   CountedTree tree = rank_tree(collection);
-  if (type_of_collection(collection) == DataType::kList) return tree;
   if (tree.empty(table) || table.get(Space::kTally, rank_build_row(collection))) {
     return std::nullopt;
   }
@@ -60,7 +61,7 @@ std::optional<CountedTree> rank_index_of(const Table& table, ByteView collection
 void update_rank_index(Table& table, ByteView collection,
                        std::span<const CountedTree::Edit> edits) {
   if (type_of_collection(collection) == DataType::kList) {
-    return rank_tree(collection).apply(table, edits);
+    return ListIndex(table, collection).apply(table, edits);
   }
   if (!gets_index_when_large(collection)) return;
   const std::size_t size = tally_of(table, collection);
@@ -92,13 +93,14 @@ void RankIndexBuilder::schedule_requested() {
   }
 }
 
-bool RankIndexBuilder::step() {
+bool RankIndexBuilder::step(ClusterVersion version) {
+  const bool indexed_types = version >= ClusterVersion::k4 && build_type_index(table_);
   schedule_requested();
   if (table_.get(Space::kTally, kRankBuildPrefix)) {
     if (table_.prepare_scan(Space::kTally)) build_pending();
     return true;
   }
-  if (next_collection_.empty()) return false;
+  if (next_collection_.empty()) return indexed_types;
   if (table_.prepare_scan(Space::kTally)) schedule_stored_collections();
   return true;
 }

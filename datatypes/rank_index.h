@@ -20,6 +20,7 @@
 
 #include "core/api/key_range.h"
 #include "core/storage/table.h"
+#include "core/util/cluster_version.h"
 #include "datatypes/counted_tree.h"
 
 namespace capstan {
@@ -31,7 +32,8 @@ inline constexpr std::size_t kRankIndexEagerSize = 16'384;
 inline constexpr std::size_t kRankIndexBuildSize = 128;
 inline constexpr std::size_t kRankIndexKeepSize = 64;
 
-// nullopt: the collection has no complete index.
+CountedTree rank_tree(ByteView collection);
+// nullopt: the collection has no complete index. For a list, use datatypes/list_index.h.
 std::optional<CountedTree> rank_index_of(const Table& table, ByteView collection);
 
 // The sort keys of a collection have changed. The edits must strictly ascend, and the collection's
@@ -47,7 +49,8 @@ class RankIndexBuilder {
       : table_(table), element_space_(element_space), is_tombstone_(is_tombstone) {}
 
   // Does a few milliseconds of work. Returns false if there was none. Requires cluster version 2.
-  bool step();
+  // From version 4, it also builds datatypes/type_index.h.
+  bool step(ClusterVersion version = ClusterVersion::k2);
 
  private:
   Space space_of(ByteView collection) const;

@@ -8,6 +8,7 @@
 #include "datatypes/data_command.h"
 #include "datatypes/element.h"
 #include "datatypes/expiry.h"
+#include "datatypes/type_index.h"
 
 namespace capstan {
 
@@ -23,12 +24,15 @@ bool RowLoader::load(Space space, ByteView key, Lookup lookup) {
 void RowLoader::add_row(ByteView name, bool reads_value) {
   if (!load(row_space(), name) || value_key_ == nullptr) return;
   const auto row = reads_value ? table_.get(Space::kNow, name) : std::nullopt;
-  row ? load(Space::kHistory, value_key_(*row)) : load(Space::kGone, name);
+  const auto [space, key] =
+      row ? value_key_(name, *row) : std::pair(Space::kGone, std::string(name));
+  load(space, key);
 }
 
 // The elements of a later generation are not covered (datatypes/key_removal.h).
 void RowLoader::add_collections(ByteView key, const DataRequest* request) {
   add_row(generation_name(key), true);
+  load(Space::kTally, type_index_row(generation_name(key)));
   for (const DataType type : kDataTypes) {
     const std::string name = collection_name(key, type);
     if (!load(Space::kTally, name) || request == nullptr || tally_of(table_, name) == 0) continue;

@@ -7,6 +7,7 @@
 
 #include <cstddef>
 #include <string>
+#include <utility>
 
 #include "core/api/request.h"
 #include "core/storage/table.h"
@@ -15,8 +16,8 @@ namespace capstan {
 
 class RowLoader {
  public:
-  // Maps a row of Space::kNow to the key of its value in Space::kHistory.
-  using ValueKey = std::string (*)(ByteView row);
+  // Locates the value of a row of Space::kNow. The key is empty if the row holds the value.
+  using ValueKey = std::pair<Space, std::string> (*)(ByteView name, ByteView row);
 
   // Without `value_key`, the table is that of an AP replica.
   explicit RowLoader(const Table& table, ValueKey value_key = nullptr)

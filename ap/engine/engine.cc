@@ -127,7 +127,7 @@ void Engine::State::tick() {
     }
     finish_merge();
     end_keys();
-    if (may_build_indexes(config, table)) rank_indexes.step();
+    if (may_build_indexes(config, table)) rank_indexes.step(config.cluster_version());
   });
   ended ? finish_tick() : jobs.then([this] { finish_tick(); });
 }
@@ -198,7 +198,8 @@ void Engine::State::end_keys() {
   if (present.front().id == config.self) requests.forget_lasting();
 }
 
-// The first reachable member sweeps, the others only what it leaves. Returns false if it could not begin.
+// The first reachable member sweeps, the others only what it leaves. Returns false if it could not
+// begin.
 bool Engine::State::sweep() {
   constexpr Micros kLeft = 5 * kSecond;
   constexpr Micros kBacklogInterval = 3 * kMillisecond;

@@ -21,7 +21,7 @@
 #include "cp/engine/engine_state.h"
 #include "cp/engine/records.h"
 #include "cp/raft/mutants.h"
-#include "cp/state/value_key.h"
+#include "cp/state/now_row.h"
 #include "datatypes/data_expiry.h"
 #include "datatypes/element.h"
 #include "engine/row_loader.h"
@@ -262,7 +262,10 @@ void Engine::State::tick_components() {
   }
   space.tick();
   compactor.sweep();
-  if (!ctx.installing && may_build_indexes(config, table)) rank_indexes.step();
+  if (!ctx.installing && may_build_indexes(config, table)) {
+    rank_indexes.step(config.cluster_version());
+  }
+  converter.tick();
   history.tick();
   reconfiguration.tick();
   maybe_checkpoint();

@@ -14,6 +14,7 @@
 #include "cp/engine/commit_notices.h"
 #include "cp/engine/compactor.h"
 #include "cp/engine/context.h"
+#include "cp/engine/element_converter.h"
 #include "cp/engine/engine.h"
 #include "cp/engine/forward_inbox.h"
 #include "cp/engine/history_monitor.h"
@@ -120,6 +121,7 @@ struct Engine::State {
   WatchService watches{ctx, access};
   Compactor compactor{ctx, log, ranges, watches.watches()};
   RankIndexBuilder rank_indexes{table, Space::kNow};
+  ElementConverter converter{ctx, space, log};
   HistoryMonitor history{ctx};
 
   // The entry that is being applied, and what the state was before it.

@@ -5,7 +5,7 @@
 #include <utility>
 
 #include "core/util/trace.h"
-#include "cp/state/value_key.h"
+#include "cp/state/now_row.h"
 
 namespace capstan::cp {
 namespace {
@@ -53,16 +53,19 @@ void HistoryMonitor::measure_some() {
   const std::string from = std::exchange(next_row_, {}).value_or("");
   std::size_t rows = 0, loads = 0;
   const Status scanned = base.scan(Space::kNow, from, {}, [&](ByteView key, ByteView row) {
-    const std::string value_key = value_key_of(row);
-    if (base.is_cold() && base.load(Space::kHistory, value_key, Lookup::kExact)) ++loads;
+    const NowRow parsed = parse_now(row);
+    const std::string value_key = history_key(parsed.tip.at);
+    const bool reads_cold = !parsed.value_size && base.is_cold();
+    if (reads_cold && base.load(Space::kHistory, value_key, Lookup::kExact)) ++loads;
     const bool is_spent = ++rows > kMeasuredRowsPerTick || live_bytes_ >= bytes_end;
     if (is_spent || loads > 0) {
       if (!next_row_) next_row_ = key;
       return !is_spent && loads < kMeasuredLoadsPerTick;
     }
+    // The name of a row is stored twice: here, and in the history or an index.
+    live_bytes_ += kLiveRowOverheadBytes + 2 * key.size() + parsed.value_size.value_or(0);
+    if (parsed.value_size) return true;
     const auto change = base.get(Space::kHistory, value_key).value_or(std::nullopt);
-    // The name of a row is stored in the index and in the history.
-    live_bytes_ += kLiveRowOverheadBytes + 2 * key.size();
     if (change) live_bytes_ += decode_change(*change).value.size();
     return true;
   });

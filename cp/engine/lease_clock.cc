@@ -67,12 +67,24 @@ std::optional<WallTime> LeaseClock::wall_time() {
 
 std::optional<std::string> LeaseClock::wall_time_prefix() {
   std::string prefix;
-  if ((!time_required_ && wall_time_term_ == ctx_.raft.term()) || !uses_wall_time()) return prefix;
+  const bool is_due = time_required_ || wall_time_term_ != ctx_.raft.term() || is_upgrade_due();
+  if (!is_due || !uses_wall_time()) return prefix;
   const std::optional<WallTime> wall = wall_time();
   if (!wall) return std::nullopt;
   put_bytes(prefix, encode_command(*wall));
+  if (is_upgrade_due()) put_bytes(prefix, encode_command(LayoutUpgrade{}));
   require_time();
   return prefix;
+}
+
+bool LeaseClock::is_upgrade_due() const {
+  return !ctx_.machine.mvcc().upgraded_at() && upgrade_term_ != ctx_.raft.term() &&
+         ctx_.config.cluster_version() >= ClusterVersion::k4;
+}
+
+void LeaseClock::on_wall_time_proposed() {
+  wall_time_term_ = ctx_.raft.term();
+  if (is_upgrade_due()) upgrade_term_ = wall_time_term_;
 }
 
 std::optional<std::string> LeaseClock::take_time_command() {

@@ -35,14 +35,15 @@ class LeaseClock {
 
   // The leader calls the rest of this group in this order, once per turn.
   // Returns the packed WallTime command for each entry of this turn. It is empty if none is needed,
-  // and nullopt if one is needed and no majority confirms the time.
+  // and nullopt if one is needed and no majority confirms the time. A LayoutUpgrade that is due
+  // follows it.
   std::optional<std::string> wall_time_prefix();
   std::optional<std::string> take_time_command();
   // If this is true, every command of this turn must go through stamp().
   bool take_stamps_required() { return std::exchange(stamps_required_, false); }
   // A mode switch gets the wall time at which it is logged, to match the log's time.
   std::string stamp(const std::string& command) const;
-  void on_wall_time_proposed() { wall_time_term_ = ctx_.raft.term(); }
+  void on_wall_time_proposed();
   // Runs after the turn's commands, so that a timely keep-alive wins. Only the mutant
   // kExpiryUnstamped returns leases, which the caller revokes.
   std::vector<std::int64_t> propose_expiries();
@@ -68,6 +69,7 @@ class LeaseClock {
   bool leads() const { return ctx_.raft.is_leader() && ctx_.applied.term == ctx_.raft.term(); }
   bool keeps_time() const { return leads() && term_ == ctx_.raft.term(); }
   bool uses_wall_time() const;
+  bool is_upgrade_due() const;
   std::optional<WallTime> wall_time();
   void count_time();
 
@@ -82,6 +84,7 @@ class LeaseClock {
   bool deleting_keys_ = false;
   QuorumClock quorum_clock_;
   Term wall_time_term_;  // in which this member last proposed the wall time
+  Term upgrade_term_;    // and the LayoutUpgrade
   Micros term_applied_at_ = 0;
   std::optional<Micros> local_time_;  // as of `local_time_at_`
   Micros local_time_at_ = -1;

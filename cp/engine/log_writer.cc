@@ -122,7 +122,7 @@ bool LogWriter::is_checkpoint_ready() {
 
 void LogWriter::checkpoint(std::move_only_function<void()> done) {
   CAPSTAN_ASSERT(checkpoint_due_);
-  checkpoint_due_ = false;
+  checkpoint_due_ = changed_locally_ = false;
   if (ctx_.raft.standing() == Standing::kNormal) wal_damaged_ = false;
   schedule_.begun(ctx_.table.bytes(), ctx_.now.monotonic);
   const Index index = ctx_.applied.index;

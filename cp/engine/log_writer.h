@@ -43,6 +43,8 @@ class LogWriter {
 
   // Asks for a checkpoint before its scheduled time.
   void request_checkpoint() { checkpoint_due_ = true; }
+  // The table has a change that no entry has made.
+  void on_local_change() { changed_locally_ = true; }
   // True if a checkpoint is due and may start. The caller then calls checkpoint().
   bool is_checkpoint_ready();
   // `done` runs when the checkpoint is durable, before the WAL is released.
@@ -59,7 +61,7 @@ class LogWriter {
   void restart_log(std::move_only_function<void()> done);
 
   Index checkpointed() const { return checkpointed_; }
-  bool is_dirty() const { return ctx_.applied.index != checkpointed_; }
+  bool is_dirty() const { return ctx_.applied.index != checkpointed_ || changed_locally_; }
   Revision checkpointed_compaction() const { return checkpointed_compaction_; }
   WriteNumber durable_write() const { return durable_write_; }
   bool is_idle() const { return durable_write_ == last_write_; }
@@ -87,6 +89,7 @@ class LogWriter {
   CheckpointSchedule schedule_;
   Index checkpointed_;
   Revision checkpointed_compaction_;
+  bool changed_locally_ = false;
   bool checkpoint_due_ = false;  // it waits until the local log has caught up
   bool wal_damaged_ = false;     // the damage stays in the WAL until a checkpoint has passed it
 };

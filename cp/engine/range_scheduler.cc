@@ -15,16 +15,16 @@ namespace capstan::cp {
 
 class RangeScheduler::Stream final : public RangeStream {
  public:
-  Stream(RangeScheduler& scheduler, RangeRequest request, std::optional<std::int64_t> now_ms,
+  Stream(RangeScheduler& scheduler, RangeRequest request, Mvcc::RangeWalk start,
          std::function<void()> ready)
       : scheduler_(scheduler),
         ctx_(scheduler.ctx_),
         alive_(scheduler.lifetime_),
         request_(std::move(request)),
         ready_(std::move(ready)),
-        walk_(ctx_.machine.mvcc().begin_range(request_)),
+        start_(std::move(start)),
+        walk_(start_),
         read_at_(ctx_.now.monotonic) {
-    walk_.now_ms = now_ms;
     scheduler_.streams_.push_back(this);
     ctx_.machine.keep_cut_links(true);
   }
@@ -50,15 +50,17 @@ class RangeScheduler::Stream final : public RangeStream {
     if (refusal_) return std::unexpected(*refusal_);
     if (!scheduler_.grant_slice(*this)) return std::nullopt;
     read_at_ = ctx_.now.monotonic;
-    std::vector<KeyValue> kvs =
-        mvcc.range_slice(request_, walk_, {.keys = ctx_.config.range_slice_keys});
-    return Slice{std::move(kvs), walk_.done, walk_.more, walk_.count};
+    std::vector<std::size_t> sizes;
+    std::vector<KeyValue> kvs = mvcc.range_slice(
+        request_, walk_, {.keys = ctx_.config.range_slice_keys}, omits_values_ ? &sizes : nullptr);
+    if (walk_.done) start_.known_count = walk_.count;
+    return Slice{std::move(kvs), walk_.done, walk_.more, walk_.count, std::move(sizes)};
   }
 
+  void omit_values() override { omits_values_ = true; }
   void rewind() override {
-    const std::optional<std::int64_t> now_ms = walk_.now_ms;
-    walk_ = ctx_.machine.mvcc().begin_range(request_);
-    walk_.now_ms = now_ms;
+    walk_ = start_;
+    omits_values_ = false;
   }
   void wake() const { ready_(); }
 
@@ -79,7 +81,8 @@ class RangeScheduler::Stream final : public RangeStream {
   std::weak_ptr<char> alive_;  // the references dangle when it has expired
   const RangeRequest request_;
   const std::function<void()> ready_;
-  Mvcc::RangeWalk walk_;
+  Mvcc::RangeWalk start_, walk_;
+  bool omits_values_ = false;
   Micros read_at_;
   std::optional<Refusal> refusal_;
 };
@@ -96,16 +99,14 @@ std::optional<Refusal> RangeScheduler::read(const RequestBody& body,
   const Micros now = machine.mvcc().clock().now(machine.leases().facts().time);
   Mvcc::RangeWalk walk = machine.mvcc().begin_range(request, now / kMillisecond);
   if (walk.done) return machine.read(request, out.body.emplace<RangeResult>());
+  Mvcc::RangeWalk start = walk;
   std::vector<KeyValue> first =
       machine.mvcc().range_slice(request, walk, {.keys = ctx_.config.range_slice_keys});
   if (walk.done) {
     out.body = RangeResult{std::move(first), walk.more, walk.count};
     return std::nullopt;
   }
-  // Every slice has the same revision, also if the client asked for the current one.
-  RangeRequest fixed = request;
-  fixed.revision = static_cast<std::int64_t>(walk.at.value);
-  out.range = std::make_shared<Stream>(*this, std::move(fixed), walk.now_ms, more_ready);
+  out.range = std::make_shared<Stream>(*this, request, std::move(start), more_ready);
   return std::nullopt;
 }
 

@@ -28,6 +28,7 @@ class SpaceMonitor {
         quota_bytes_(ctx.config.quota_bytes) {}
 
   void set_quota(std::uint64_t bytes) { quota_bytes_ = bytes; }
+  std::uint64_t quota() const { return quota_bytes_; }
   // Returns true to raise NOSPACE, false to clear it. The result repeats until the change applies.
   std::optional<bool> check_quota();
   void tick();

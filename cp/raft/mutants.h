@@ -85,6 +85,9 @@ enum class Mutant {
   kRefilledGapImpairs = 103,      // a restart takes a refilled gap of the WAL for new damage
   kRelayedIncarnationIgnored = 104,  // only a peer that has met an incarnation reveals its loss
   kDeposedLeaderKept = 105,          // a recovering member follows a silent leader forever
+  kCountIgnoresRevision = 120,       // a page at an old revision reports the current count
+  kEvictedRemovalForgotten = 121,    // WATCH misses a removal after many others
+  kConversionSkipsRow = 122,         // a step of the element conversion resumes one row too far
 };
 
 struct Mutants {

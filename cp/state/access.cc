@@ -11,6 +11,7 @@ class CommandCheck : public AccessCheck {
   using AccessCheck::operator();
   Denied operator()(const PutView& r) const { return put(r.key, r.prev_kv, r.lease); }
   Denied operator()(const LeaseTime&) const { return std::nullopt; }
+  Denied operator()(const LayoutUpgrade&) const { return std::nullopt; }
   Denied operator()(const WallTime&) const { return std::nullopt; }
   Denied operator()(const LeaseExpiry&) const { return std::nullopt; }
 };

@@ -10,6 +10,7 @@
 // - A Redis command (kind 17) occurs only in an ordered transaction (kind 16).
 // - The leader issues kinds 10, 11 and 20 with a zero write ID. An internal command has an empty
 //   user, and a certificate's user has the auth revision 0.
+// - Cluster version 4 adds kind 23, which the leader issues likewise. It has no fields.
 // - An auth secret is a libsodium password hash, or the 32-byte token key for action 0 (enable).
 // - A member change (kind 13) is only forwarded to the leader, which appends a configuration
 //   (cp/raft/config.cc) instead. That lists the last 1,000 removals in order.
@@ -59,6 +60,7 @@ enum class Kind : std::uint8_t {
   kKeyspaceStep = 19,
   kWallTime = 20,
   kLastReserved = kWithOwnLimits,
+  kLayoutUpgrade = 23,
 };
 
 // The stored kind of each type of CommandBody and RequestOp. A type without one does not compile.
@@ -87,6 +89,7 @@ constexpr std::tuple kKinds{
     StoredAs<KeyspaceRequest>{Kind::kKeyspace},
     StoredAs<KeyspaceStep>{Kind::kKeyspaceStep},
     StoredAs<WallTime>{Kind::kWallTime},
+    StoredAs<LayoutUpgrade>{Kind::kLayoutUpgrade},
 };
 template <class T>
 constexpr Kind kKindOf = std::get<StoredAs<T>>(kKinds).kind;
@@ -180,7 +183,7 @@ void fields(auto io, Like<OutcomeRequest> auto& outcome) {
   io.require(bool(outcome.id) == outcome.of_request.empty());
 }
 
-void fields(auto, Like<std::monostate> auto&) {}
+void fields(auto, Like<std::monostate, LayoutUpgrade> auto&) {}
 void fields(auto io, Like<CompactRequest> auto& compact) { io.signed_varint(compact.revision); }
 void fields(auto io, Like<LeaseTime> auto& time) { io.varint(time.time, kLeaseTimeMax); }
 void fields(auto io, Like<KeyspaceRequest> auto& keyspace) { change_fields(io, keyspace); }
@@ -323,6 +326,7 @@ std::string encode_command(const WriteId& id, ByteView request_id, const Request
 std::string encode_command(const LeaseTime& time) { return encode_leader_command(time); }
 std::string encode_command(const WallTime& time) { return encode_leader_command(time); }
 std::string encode_command(const LeaseExpiry& expiry) { return encode_leader_command(expiry); }
+std::string encode_command(const LayoutUpgrade& upgrade) { return encode_leader_command(upgrade); }
 
 std::optional<Command> decode_command(ByteView bytes) {
   Reader in(bytes);

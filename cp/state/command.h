@@ -49,6 +49,9 @@ struct WallTime {
 };
 inline constexpr Micros kWallTimeMax = Micros{1} << 60;
 
+// Starts the row layout of cluster version 4 (cp/state/now_row.h). A repetition has no effect.
+struct LayoutUpgrade {};
+
 // Appends to the variant `Body` each request type that CP logs and that `Body` lacks.
 template <class Body, class Requests>
 struct WithLoggedRequests {
@@ -69,7 +72,7 @@ using CommandBody = WithLoggedRequests<
     std::variant<PutView, DeleteRangeRequest, TxnRequest, CompactRequest, LeaseGrantRequest,
                  LeaseRevokeRequest, LeaseKeepAliveRequest, LeaseTime, LeaseExpiry, AlarmRequest,
                  MemberChangeRequest, AuthRequest, OutcomeRequest, KeyspaceRequest, KeyspaceStep,
-                 WallTime>,
+                 WallTime, LayoutUpgrade>,
     RequestBody>::Type;
 
 // Views into the bytes it was decoded from. A change of members only travels so, from the node that
@@ -78,7 +81,7 @@ struct Command {
   WriteId id;
   ByteView request_id;
   std::optional<Principal> who = {};
-  Epoch knows{1};  // the latest of a keyspace that its node knew of
+  Epoch knows{1};                            // the latest of a keyspace that its node knew of
   std::optional<RequestLimits> limits = {};  // see cp/state/command_budget.h
   CommandBody body;
 };
@@ -100,20 +103,22 @@ std::string encode_command(const WriteId& id, ByteView request_id, const Request
 std::string encode_command(const LeaseTime& time);
 std::string encode_command(const WallTime& time);
 std::string encode_command(const LeaseExpiry& expiry);
+std::string encode_command(const LayoutUpgrade& upgrade);
 
 // A request, or the body of a command: what a node with no room for more refuses.
 template <class Body>
 bool takes_space(const Body& body) {
-  return std::visit(Overloaded{[](const PutView&) { return true; },
-                               [](const TxnRequest& txn) { return puts_something(txn); },
-                               []<class T>(const T&) {
-                                 if constexpr (OneOf<T, LeaseTime, LeaseExpiry, WallTime>) {
-                                   return false;
-                                 } else {
-                                   return kTraits<T>.effect == traits::kAddsData;
-                                 }
-                               }},
-                    body);
+  return std::visit(
+      Overloaded{[](const PutView&) { return true; },
+                 [](const TxnRequest& txn) { return puts_something(txn); },
+                 []<class T>(const T&) {
+                   if constexpr (OneOf<T, LeaseTime, LeaseExpiry, WallTime, LayoutUpgrade>) {
+                     return false;
+                   } else {
+                     return kTraits<T>.effect == traits::kAddsData;
+                   }
+                 }},
+      body);
 }
 // What makes a lease or a key last from now on, by this clock or that: the log must know what time
 // it is.

@@ -4,7 +4,7 @@
 // key form a skip list. A `head` holds the newest position, its v depth, and the positions of all
 // depths that are proper binary prefixes of it, lowest first.
 //
-//   "now": Live key                   v create revision, v version, v lease, head
+//   "now": Live key                   See now_row.h
 //   "gone": Deleted key               head
 //   "history": be64 revision, be64 index
 //                                     u8 3, u64 digest, u8 kind (1 put, 2 delete),

@@ -6,23 +6,22 @@
 
 #include "core/util/check.h"
 #include "core/util/coding.h"
+#include "core/util/hash.h"
 #include "core/util/sliced_containers.h"
 #include "core/util/sliced_task.h"
 #include "cp/raft/mutants.h"
+#include "cp/state/element_conversion.h"
+#include "cp/state/key_counts.h"
 #include "cp/state/lease.h"
+#include "cp/state/live_rows.h"
 #include "datatypes/element.h"
 
 namespace capstan::cp {
 namespace {
 
-Mvcc::NowRow parse_now(ByteView bytes) {
-  Reader in(bytes);
-  Mvcc::NowRow row;
-  row.head = read_head(in);
-  row.tip = read_tip(in);
-  CAPSTAN_ASSERT(in.ok());
-  return row;
-}
+constexpr ByteView kLayoutKey = "cp/layout";
+constexpr std::uint8_t kLayoutFormat = 1;
+
 Tip parse_gone(ByteView bytes) {
   Reader in(bytes);
   const Tip tip = read_tip(in);
@@ -50,6 +49,43 @@ KeyValue key_value(ByteView key, const VersionHead& head, Place place) {
 
 }  // namespace
 
+Mvcc::Mvcc(Table& table)
+    : table_(table),
+      live_(std::make_unique<LiveRows>(table)),
+      counts_(std::make_unique<KeyCounts>(table)),
+      moments_(table) {}
+
+Mvcc::~Mvcc() = default;
+
+void Mvcc::upgrade() {
+  if (upgraded_at_) return;
+  upgraded_at_ = facts_.revision;
+  base_digest_ = facts_.digest;
+  save_layout();
+  begin_conversion(table_);
+}
+
+void Mvcc::save_layout() {
+  std::string row;
+  put_u8(row, kLayoutFormat);
+  put_varint(row, upgraded_at_.value);
+  put_u64(row, base_digest_);
+  table_.put(Space::kMeta, kLayoutKey, row);
+}
+
+void Mvcc::load_layout() {
+  live_->forget_all();
+  counts_->clear();
+  upgraded_at_ = {};
+  const auto row = table_.get(Space::kMeta, kLayoutKey);
+  if (!row) return;
+  Reader in(*row);
+  const std::uint8_t format = in.u8();
+  upgraded_at_ = {in.varint()};
+  base_digest_ = in.u64();
+  CAPSTAN_ASSERT(in.done() && format == kLayoutFormat);
+}
+
 void Mvcc::begin(bool rewrites) {
   changes_ = subs_ = 0;
   digest_before_ = facts_.digest;
@@ -62,10 +98,10 @@ void Mvcc::begin(bool rewrites) {
 
 Revision Mvcc::end() {
   if (before_) clear_in_slices(*before_);
-  if (subs_ != changes_) {
+  if (changes_ == 0) {
     facts_.digest = digest_before_;
-    // That of the last change that stayed.
-    if (changes_ > 0) facts_.digest = *last_digest(revision());
+  } else if (subs_ != changes_ && !upgraded_at_) {
+    facts_.digest = *last_digest(revision());  // that of the last change that stayed
   }
   facts_.revision = revision();
   changes_ = subs_ = 0;
@@ -88,6 +124,8 @@ void Mvcc::commit() {
 // changed_ and cut_links_ may keep additional keys, which does not affect any result.
 void Mvcc::roll_back() {
   table_.roll_back();
+  live_->forget_all();
+  counts_->roll_back(facts_.revision);
   if (before_) clear_in_slices(*before_);
   facts_.digest = digest_before_;
   facts_.keys = keys_before_;
@@ -124,7 +162,9 @@ void Mvcc::hang(ByteView key, std::int64_t from, std::int64_t to) {
 }
 
 void Mvcc::count(ByteView key, int by) {
-  if (!is_element(key)) facts_.keys += static_cast<std::uint64_t>(by);
+  if (is_element(key)) return;
+  facts_.keys += static_cast<std::uint64_t>(by);
+  counts_->changed(key, by, next(facts_.revision));
 }
 
 void Mvcc::remember(ByteView key) {
@@ -167,6 +207,7 @@ PutResult Mvcc::put_again(PutView put) {
 }
 
 PutResult Mvcc::put(const PutView& put) {
+  CAPSTAN_ASSERT(!upgraded_at_ || !is_element(put.key));
   if (before_ && before_->contains(put.key)) return put_again(put);
   const std::uint64_t revision = facts_.revision.value + 1;
   auto now = table_.get(Space::kNow, put.key);
@@ -203,6 +244,7 @@ PutResult Mvcc::put(const PutView& put) {
     }
   }
   std::string row;
+  if (upgraded_at_) put_value_size(row, value.size());
   put_head(row, head);
   const Place change{revision, subs_};
   row += append(put.key, tip, head, value);
@@ -212,7 +254,49 @@ PutResult Mvcc::put(const PutView& put) {
   return result;
 }
 
+std::optional<std::string> Mvcc::set_element(ByteView name, std::optional<ByteView> value,
+                                             bool reads_old) {
+  const std::optional<std::string> bytes = live_->find(name);
+  if (!bytes && !value) return std::nullopt;
+  const NowRow was = bytes ? parse_now(*bytes) : NowRow();
+  std::optional<std::string> old;
+  if (bytes) old = reads_old ? live_->value_of(name, was) : std::string();
+  if (!upgraded_at_) {
+    value ? void(put({name, *value})) : erase_row(name, was);
+    live_->forget(name);
+    return old;
+  }
+  ++changes_;
+  if (!changed_.empty()) note(name);
+  facts_.digest = xxh3(name, facts_.digest);
+  if (value) {
+    facts_.digest = xxh3(*value, ~facts_.digest);
+    live_->put_element(name, bytes ? &was : nullptr, revision(), *value);
+    return old;
+  }
+  live_->erase_element(name, was);
+  // Before the upgrade, an earlier incarnation may have existed at the pinned revision.
+  const Revision pinned = pinned_revision();
+  if (pinned && was.head.create <= std::max(pinned, upgraded_at_).value) mark_deleted(name);
+  return old;
+}
+
+bool Mvcc::may_have_existed(const std::string& name, Revision revision) const {
+  const auto then = static_cast<std::int64_t>(revision.value);
+  if (check_revision(then)) return true;
+  if (upgraded_at_ && is_element(name)) {
+    const Revision limit = std::max(revision, upgraded_at_);
+    const auto gone = table_.get(Space::kGone, name);
+    if (gone && parse_gone(*gone).at.revision > limit.value) return true;
+    if (const auto now = live_->find(name)) {
+      return revision < upgraded_at_ || parse_now(*now).head.create <= revision.value;
+    }
+  }
+  return range({.range = {name, ""}, .revision = then, .count_only = true}).count > 0;
+}
+
 void Mvcc::erase_row(ByteView key, const NowRow& was) {
+  CAPSTAN_ASSERT(was.has_history);
   if (before_) {
     if (before_->contains(key)) {
       take_back(key);
@@ -330,16 +414,16 @@ std::optional<std::string> Mvcc::change_bytes_if_kept(Place place) const {
 }
 
 std::string Mvcc::value_at(ByteView key, Place place) const {
-  std::string bytes = change_bytes(place);
-  const ChangeView change = decode_change(bytes);
-  CAPSTAN_ASSERT(change.head && change.key == key);
-  bytes.erase(0, bytes.size() - change.value.size());
-  return bytes;
+  NowRow row;
+  row.tip.at = place;
+  return live_->value_of(key, row);
 }
 
 KeyValue Mvcc::read(const Version& version) const {
   KeyValue kv = key_value(version.key, version.head, version.place);
-  kv.value = version.value ? std::string(*version.value) : value_at(version.key, version.place);
+  kv.value = version.value            ? std::string(*version.value)
+             : version.row != nullptr ? live_->value_of(version.key, *version.row)
+                                      : value_at(version.key, version.place);
   return kv;
 }
 
@@ -374,7 +458,17 @@ std::optional<KeyValue> Mvcc::before(Place place, const ChangeView& change) cons
 
 std::optional<std::uint64_t> Mvcc::digest_at(Revision revision) const {
   CAPSTAN_ASSERT(revision <= facts_.revision && revision >= facts_.compacted);
-  return revision == facts_.revision ? facts_.digest : last_digest(revision);
+  if (!upgraded_at_ || revision < upgraded_at_) {
+    return revision == facts_.revision ? facts_.digest : last_digest(revision);
+  }
+  std::optional<std::uint64_t> digest = base_digest_;
+  const Revision base = std::max(upgraded_at_, facts_.compacted);
+  table_.scan_back(Space::kHistory, history_key({base.value + 1, 0}),
+                   history_key({revision.value + 1, 0}), [&](ByteView, ByteView bytes) {
+                     digest = decode_change(bytes).digest;
+                     return false;
+                   });
+  return digest;
 }
 
 std::optional<std::uint64_t> Mvcc::last_digest(Revision revision) const {
@@ -391,7 +485,7 @@ std::optional<KeyValue> Mvcc::get(ByteView key) const {
   const auto bytes = table_.get(Space::kNow, key);
   if (!bytes) return std::nullopt;
   const NowRow row = parse_now(*bytes);
-  return read({key, row.head, row.tip.at, std::nullopt});
+  return read({key, row.head, row.tip.at, std::nullopt, &row});
 }
 
 std::optional<KeyValue> Mvcc::get_metadata(ByteView key) const {
@@ -423,7 +517,7 @@ void Mvcc::each(const KeyBounds& bounds, Values values,
 void Mvcc::each_now(const KeyBounds& bounds, const VersionVisitor& visit) const {
   const auto show = [&](ByteView key, ByteView bytes) {
     const NowRow row = parse_now(bytes);
-    return visit({key, row.head, row.tip.at, std::nullopt});
+    return visit({key, row.head, row.tip.at, std::nullopt, &row});
   };
   if (bounds.single) {
     if (const auto bytes = table_.get(Space::kNow, bounds.from)) show(bounds.from, *bytes);
@@ -478,7 +572,7 @@ std::optional<std::string> Mvcc::each_at(const KeyBounds& bounds, Revision at, s
   const auto show_now = [&](ByteView key, ByteView bytes) {
     const NowRow row = parse_now(bytes);
     if (row.tip.at.revision > at.value) return show_at(key, row.tip, at, visit);
-    return visit({key, row.head, row.tip.at, std::nullopt});
+    return visit({key, row.head, row.tip.at, std::nullopt, &row});
   };
   const auto show_gone = [&](ByteView key, ByteView bytes) {
     const Tip tip = parse_gone(bytes);
@@ -495,13 +589,16 @@ std::optional<std::string> Mvcc::each_at(const KeyBounds& bounds, Revision at, s
   }
   std::optional<std::string> go_on;
   std::vector<std::pair<std::string, std::string>> gone;  // keys and their tips
-  table_.scan(Space::kGone, bounds.from, bounds.to, [&](ByteView key, ByteView tip) {
-    if (gone.size() == keys_max)
+  std::size_t tombstones = 0;
+  const auto add_gone = [&](ByteView key, ByteView tip) {
+    if (tombstones++ == keys_max) {
       go_on = key;
-    else
+    } else if (parse_gone(tip).at.revision > at.value) {
       gone.emplace_back(key, tip);
+    }
     return !go_on;
-  });
+  };
+  if (at < revision()) table_.scan(Space::kGone, bounds.from, bounds.to, add_gone);
   const std::string to = go_on.value_or(bounds.to);
   auto next = gone.begin();
   bool more = true;
@@ -537,15 +634,31 @@ std::optional<std::int64_t> Mvcc::expiry_time(const RangeRequest& request,
   return applies && !Mutants::on(Mutant::kExpiredKeyRead) ? now_ms : std::nullopt;
 }
 
-bool Mvcc::is_expired(ByteView key, Revision at, std::int64_t now_ms) const {
-  KeyBounds row = KeyBounds::between(expiry_name(key), {});
-  row.single = true;
-  bool expired = false;
-  each_at(row, at, 1, [&](const Version& version) {
-    expired = std::stoll(read(version).value) <= now_ms;
-    return true;
+bool Mvcc::is_expired(ByteView key, std::int64_t now_ms) const {
+  const std::optional<std::string> deadline = live_->value(expiry_name(key));
+  return deadline && std::stoll(*deadline) <= now_ms;
+}
+
+// Few keys are overdue at a time. After a burst, the deadlines of the range may be fewer.
+std::vector<Place> Mvcc::expired_versions(const KeyBounds& bounds, std::int64_t now_ms) const {
+  std::vector<Place> places;
+  const auto add = [&](ByteView key) {
+    if (const auto row = table_.get(Space::kNow, key)) places.push_back(parse_now(*row).tip.at);
+  };
+  std::size_t left = kRangeSliceKeys;
+  each_ending(table_, -kNever, now_ms, [&](ByteView key, std::int64_t) {
+    if (bounds.contains(key)) add(key);
+    return --left > 0;
   });
-  return expired;
+  if (left == 0) {
+    places.clear();
+    live_->scan(expiry_name(bounds.from), expiry_name(bounds.to), [&](ByteView name, ByteView ms) {
+      if (std::stoll(std::string(ms)) <= now_ms) add(name.substr(expiry_set().size()));
+      return true;
+    });
+  }
+  stable_sort_in_slices(places, std::less<>());
+  return places;
 }
 
 RangeResult Mvcc::range(const RangeRequest& request, RequestBudget& budget, bool keeps,
@@ -563,7 +676,7 @@ RangeResult Mvcc::range(const RangeRequest& request, RequestBudget& budget, bool
   };
   VectorBuilder<Row> found;
   const auto take = [&](const Version& version) {
-    if (now_ms && is_expired(version.key, revision(), *now_ms)) {
+    if (now_ms && is_expired(version.key, *now_ms)) {
       return budget.read(kElementCost + version.key.size());
     }
     ++result.count;
@@ -618,41 +731,87 @@ RangeResult Mvcc::range(const RangeRequest& request, RequestBudget& budget, bool
 Mvcc::RangeWalk Mvcc::begin_range(const RangeRequest& request,
                                   std::optional<std::int64_t> now_ms) const {
   RangeWalk walk;
-  walk.now_ms = expiry_time(request, now_ms);
   walk.at = request.revision > 0 ? Revision{static_cast<std::uint64_t>(request.revision)}
                                  : facts_.revision;
   const KeyBounds bounds(request.range);
   walk.next = bounds.from;
   walk.done = bounds.empty();
+  // Deadlines have no history, so a later slice could not look them up.
+  if (const auto time = expiry_time(request, now_ms); time && !walk.done) {
+    walk.expired = std::make_shared<const std::vector<Place>>(expired_versions(bounds, *time));
+    walk.count = -std::ssize(*walk.expired);
+  }
   return walk;
 }
 
 std::vector<KeyValue> Mvcc::range_slice(const RangeRequest& request, RangeWalk& walk,
-                                        RangeBudget budget) const {
+                                        RangeBudget budget,
+                                        std::vector<std::size_t>* value_sizes) const {
   std::vector<KeyValue> out;
   KeyBounds bounds(request.range);
   CAPSTAN_ASSERT(!walk.done && !bounds.single && !wants_sort(request));
   bounds.from = walk.next;
-  const Revision at = Mutants::on(Mutant::kLongRangeReadsNow) ? facts_.revision : walk.at;
-  std::optional<std::string> next = each_at(bounds, at, budget.keys, [&](const Version& version) {
-    if (walk.now_ms && is_expired(version.key, at, *walk.now_ms)) return true;
+  std::size_t seen = 0;
+  const auto list = [&](const Version& version) {
+    ++seen;
     ++walk.count;
-    if (request.count_only || walk.more) return true;
+    if (walk.expired && std::ranges::binary_search(*walk.expired, version.place)) return true;
     KeyValue kv = key_value(version.key, version.head, version.place);
     if (!passes_filters(request, kv)) return true;
-    if (request.limit > 0 && walk.listed == request.limit) return walk.more = true;
+    walk.more = request.limit > 0 && walk.listed == request.limit;
+    if (walk.more) return false;
     ++walk.listed;
-    if (!request.keys_only) {
+    std::optional<std::size_t> size;  // of a value that need not be read
+    if (value_sizes != nullptr && version.row != nullptr) size = version.row->value_size;
+    if (request.keys_only) size = 0;
+    if (!size) {
       kv.value = version.value ? std::string(*version.value) : value_at(kv.key, version.place);
     }
-    const std::size_t bytes = kv.key.size() + kv.value.size();
+    budget.bytes -= std::min(budget.bytes, kv.key.size() + kv.value.size());
+    if (value_sizes != nullptr) {
+      value_sizes->push_back(size.value_or(std::exchange(kv.value, {}).size()));
+    }
     out.push_back(std::move(kv));
-    budget.bytes -= std::min(budget.bytes, bytes);
     return budget.bytes > 0;
-  });
-  walk.done = !next;
-  if (next) walk.next = *std::move(next);
+  };
+  if (!request.count_only && !walk.more) {
+    const Revision at = Mutants::on(Mutant::kLongRangeReadsNow) ? facts_.revision : walk.at;
+    // each_at() reads that many tombstones in advance, also if the slice fills up before them.
+    const std::size_t keys = std::min(budget.keys, walk.keys_hint);
+    std::optional<std::string> next = each_at(bounds, at, keys, list);
+    walk.keys_hint = 2 * (budget.bytes == 0 ? seen : keys);
+    walk.done = !next;
+    if (next) walk.next = *std::move(next);
+    if (!walk.more) return out;
+  }
+  count_slice(walk, bounds.to, budget.keys - std::min(budget.keys, seen), 1 + budget.keys / 4);
   return out;
+}
+
+void Mvcc::count_slice(RangeWalk& walk, const std::string& to, std::size_t work,
+                       std::size_t segment_rows) const {
+  CAPSTAN_ASSERT(changes_ == 0);
+  if (walk.known_count) {
+    walk.count = *walk.known_count;
+    walk.next = to;
+  }
+  while (walk.next < to && work > 0) {
+    KeyCounts::Part part =
+        counts_->first_part({walk.next, to, walk.at, facts_.compacted, segment_rows});
+    walk.count += part.keys.value_or(0);
+    if (!part.keys) {
+      const auto count_one = [&](const Version&) {
+        ++walk.count;
+        return true;
+      };
+      const KeyBounds bounds = KeyBounds::between(walk.next, part.end);
+      part.end = each_at(bounds, walk.at, segment_rows, count_one).value_or(part.end);
+      part.work += segment_rows;
+    }
+    work -= std::min(work, part.work);
+    walk.next = std::move(part.end);
+  }
+  walk.done = walk.next >= to;
 }
 
 }  // namespace capstan::cp

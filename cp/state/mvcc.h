@@ -11,6 +11,9 @@
 // A value stands in history alone. So writing appends it once and touches one small row a key,
 // counting and comparing never read values, and an old version is a few links away.
 //
+// No client can read an old version of an element (datatypes/element.h). After upgrade(), an
+// element therefore has no history: its row holds its value, and a delete leaves nothing.
+//
 // Reading and writing touch no clock and no randomness: every member that applies the same commands
 // gives the same answers. Facts::digest covers each change in order.
 //
@@ -55,6 +58,10 @@
 
 namespace capstan::cp {
 
+class KeyCounts;  // cp/state/key_counts.h
+class LiveRows;   // cp/state/live_rows.h
+struct NowRow;    // cp/state/now_row.h
+
 class Mvcc {
  public:
   // What the state machine keeps beside the keys.
@@ -86,14 +93,21 @@ class Mvcc {
     std::vector<Change> changes;  // of the base, `after` among them
   };
 
-  // A row of Space::kNow; views into it.
-  struct NowRow {
-    VersionHead head;
-    Tip tip;
-  };
+  explicit Mvcc(Table& table);
+  ~Mvcc();
 
-  explicit Mvcc(Table& table) : table_(table), moments_(table) {}
+  // Starts the row layout of cluster version 4, between two commands.
+  void upgrade();
+  // The revision at upgrade(), or 0 before it.
+  Revision upgraded_at() const { return upgraded_at_; }
+  // Reads the layout from the table, and drops what is cached of its rows.
+  void load_layout();
+  // `revision` returns the latest one that may_have_existed() will be asked about, or 0. It must
+  // follow from the replicated state.
+  void set_pinned_revision(std::function<Revision()> revision) { pinned_ = std::move(revision); }
+  Revision pinned_revision() const { return pinned_ ? pinned_() : Revision{}; }
 
+  const LiveRows& live() const { return *live_; }
   const Table& table() const { return table_; }
   Table& table() { return table_; }
   const Facts& facts() const { return facts_; }
@@ -123,6 +137,10 @@ class Mvcc {
   void begin(bool rewrites = false);
   PutResult put(const PutView& put);
   DeleteRangeResult erase(const DeleteRangeRequest& request);
+  // Erases the element if there is no `value`. Returns nullopt if it did not exist. Otherwise
+  // returns its old value if `reads_old`, or an empty string.
+  std::optional<std::string> set_element(ByteView name, std::optional<ByteView> value,
+                                         bool reads_old);
   // Records a delete of a name that never has a value, for last_change().
   void mark_deleted(ByteView name);
   // The keys that hang on a lease, in their order.
@@ -170,10 +188,13 @@ class Mvcc {
     Revision at;
     std::string next;  // the key it goes on with
     bool done = false;
-    bool more = false;                   // the limit left some out
-    std::int64_t count = 0;              // of keys in the range, so far
-    std::int64_t listed = 0;             // what the limit counts
-    std::optional<std::int64_t> now_ms;  // keys that had expired by then at `at` are omitted
+    bool more = false;                        // the limit left some out
+    std::int64_t count = 0;                   // of keys in the range, once it is done
+    std::int64_t listed = 0;                  // what the limit counts
+    std::optional<std::int64_t> known_count;  // from an earlier walk
+    // The versions that are omitted because they had expired; ascending. Null: none.
+    std::shared_ptr<const std::vector<Place>> expired;
+    std::size_t keys_hint = SIZE_MAX;  // more than the next slice is likely to need
   };
   struct RangeBudget {
     std::size_t keys = kRangeSliceKeys;    // looked at, of those that are there and those gone
@@ -186,13 +207,18 @@ class Mvcc {
   bool lost_cut_links() const { return cut_links_lost_; }
   // `request` wants no sort (core/api/key_range.h) and is no single key.
   RangeWalk begin_range(const RangeRequest& request, std::optional<std::int64_t> now_ms = {}) const;
+  // With `value_sizes`, it omits the values and appends the size of each there.
   std::vector<KeyValue> range_slice(const RangeRequest& request, RangeWalk& walk,
-                                    RangeBudget budget) const;
+                                    RangeBudget budget,
+                                    std::vector<std::size_t>* value_sizes = nullptr) const;
+  // False only if the row did not exist at `revision`, which must have been pinned since then.
+  bool may_have_existed(const std::string& name, Revision revision) const;
   std::optional<KeyValue> get(ByteView key) const;
   // The same without the value.
   std::optional<KeyValue> get_metadata(ByteView key) const;
   // The revision of the last put or delete of a row. It is never below the compacted revision,
-  // because members remove older deletes at different times.
+  // because members remove older deletes at different times. An element's delete may leave no
+  // trace.
   Revision last_change(ByteView name) const;
   // Stops when `budget` is exceeded.
   std::vector<std::string> keys_of(std::int64_t lease, RequestBudget* budget = nullptr) const;
@@ -205,7 +231,7 @@ class Mvcc {
   static KeyValue key_value_of(Place place, const ChangeView& change);
   std::optional<KeyValue> before(Place place, const ChangeView& change) const;
   // Facts::digest as it was at a revision that is not compacted. nullopt: it was written before
-  // digests were kept.
+  // digests were kept. After upgrade(), it is the digest at the last change in the history.
   std::optional<std::uint64_t> digest_at(Revision revision) const;
   // Every live key in the bounds, ascending, until `visit` returns false.
   void each(const KeyBounds& bounds, Values values,
@@ -219,6 +245,7 @@ class Mvcc {
     VersionHead head;
     Place place;
     std::optional<ByteView> value;
+    const NowRow* row = nullptr;  // if it is the current version
   };
   using VersionVisitor = std::function<bool(const Version&)>;
 
@@ -232,7 +259,11 @@ class Mvcc {
   // `now_ms` if a key of `request` may have expired by then, and otherwise nullopt.
   std::optional<std::int64_t> expiry_time(const RangeRequest& request,
                                           std::optional<std::int64_t> now_ms) const;
-  bool is_expired(ByteView key, Revision at, std::int64_t now_ms) const;
+  bool is_expired(ByteView key, std::int64_t now_ms) const;
+  std::vector<Place> expired_versions(const KeyBounds& bounds, std::int64_t now_ms) const;
+  // Counts the keys from walk.next on, with about `work` rows.
+  void count_slice(RangeWalk& walk, const std::string& to, std::size_t work,
+                   std::size_t segment_rows) const;
   std::string change_bytes(Place place) const;
   // The same where it may have been swept away: nullopt.
   std::optional<std::string> change_bytes_if_kept(Place place) const;
@@ -245,6 +276,7 @@ class Mvcc {
   // Appends a change of `key` to history and returns its new tip, encoded.
   std::string append(ByteView key, const Tip& tip, std::optional<VersionHead> head, ByteView value);
 
+  void save_layout();
   // That of the last change at or before a revision.
   std::optional<std::uint64_t> last_digest(Revision revision) const;
   // A key has come (1) or gone (-1); of elements cp/state/txn.cc takes care.
@@ -258,6 +290,12 @@ class Mvcc {
   void keep_cut_link(ByteView key, std::string tip);
 
   Table& table_;
+  std::unique_ptr<LiveRows> live_;
+  std::unique_ptr<KeyCounts> counts_;
+  Revision upgraded_at_;
+  // digest_at() of the upgrade or the compaction, whichever is later. Its row may be swept.
+  std::uint64_t base_digest_ = 0;
+  std::function<Revision()> pinned_;
   Moments moments_;
   ExpiryClock clock_;
   KeyEvents events_;

@@ -46,6 +46,10 @@ std::optional<Refusal> Mvcc::compact(std::int64_t revision) {
                                            std::to_string(facts_.compacted.value)};
   }
   if (auto refusal = check_revision(revision)) return refusal;
+  if (upgraded_at_ && wanted > upgraded_at_.value) {
+    base_digest_ = digest_at({wanted}).value_or(0);
+    save_layout();
+  }
   facts_.compacted = {wanted};
   return std::nullopt;
 }

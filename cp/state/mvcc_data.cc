@@ -4,6 +4,8 @@
 #include <utility>
 
 #include "core/util/coding.h"
+#include "cp/state/live_rows.h"
+#include "cp/state/recent_removals.h"
 #include "datatypes/data_elements.h"
 
 namespace capstan::cp {
@@ -31,27 +33,27 @@ Revision MvccData::last_change(const std::string& key) const {
   for (const DataType type : kDataTypes) {
     last = std::max(last, revision_of(table(), collection_name(key, type, generation)));
   }
-  return last;
+  // A key that exists was created after its last removal.
+  if (has(key) || data::has_collection(*this, key)) return last;
+  return std::max(last, last_removal(table(), key));
 }
 
 std::optional<std::string> MvccData::get(const std::string& name) const {
-  std::optional<KeyValue> kv = mvcc_.get(name);
-  return kv ? std::optional(std::move(kv->value)) : std::nullopt;
+  return mvcc_.live().value(name);
 }
 
-bool MvccData::has(const std::string& name) const {
-  return mvcc_.table().get(Space::kNow, name).has_value();
-}
+bool MvccData::has(const std::string& name) const { return mvcc_.live().find(name).has_value(); }
 
 void MvccData::scan(const std::string& from, const std::string& to, const Visitor& visit) const {
-  mvcc_.each(KeyBounds::between(from, to), Mvcc::Values::kRead,
-             [&](const KeyValue& kv) { return visit(kv.key, kv.value); });
+  mvcc_.live().scan(from, to, visit);
 }
 
 void MvccData::names(const std::string& from, const std::string& to,
                      const NameVisitor& visit) const {
-  mvcc_.each(KeyBounds::between(from, to), Mvcc::Values::kLeftOut,
-             [&](const KeyValue& kv) { return visit(kv.key); });
+  table().scan(Space::kNow, from, to, [&](ByteView name, ByteView row) {
+    table().add_work(0 - row.size());  // the values do not count against the read limit
+    return visit(name);
+  });
 }
 
 void MvccData::add(const std::string& name, std::int64_t by) {
@@ -86,41 +88,64 @@ void MvccData::set_moment(const std::string& key, std::int64_t moment) {
   mvcc_.events().given_moment(key, moment >= kNever);
 }
 
-void MvccData::write(const std::string& name, const std::string& value, How how) {
-  derive(name, value, how);
-  PutView put;
-  put.key = name;
-  put.value = value;
-  mvcc_.put(put);
+void MvccData::write(const std::string& name, std::string value, How how) {
+  if (is_element(name)) {
+    set_element(name, std::move(value), how);
+    return;
+  }
+  mvcc_.events().changed(table(), name, mvcc_.events().wanted() && has(name), how);
+  mvcc_.put({name, value});
 }
 
 void MvccData::remove(const std::string& name, How how) {
-  derive(name, std::nullopt, how);
-  DeleteRangeRequest erase;
-  erase.range.key = name;
-  if (mvcc_.erase(erase).deleted == 0 || legacy_ || how == How::kReclaimed) return;
+  const bool is_watched = !legacy_ && how != How::kReclaimed;
   if (!is_element(name)) {
+    mvcc_.events().changed(table(), name, mvcc_.events().wanted() && has(name), how);
+    if (mvcc_.erase({.range = {name, ""}}).deleted == 0 || !is_watched) return;
     // A string that this command also created leaves no tombstone.
     if (mvcc_.last_change(name) <= mvcc_.facts().revision) mvcc_.mark_deleted(deletion_mark(name));
-  } else if (const ByteView collection = collection_prefix(name);
-             tally_of(table(), collection) == 0 && is_client_collection(collection)) {
-    mvcc_.mark_deleted(deletion_mark(collection_of(name).key));
+    return;
+  }
+  if (!set_element(name, std::nullopt, how) || !is_watched) return;
+  const ByteView collection = collection_prefix(name);
+  // Before the upgrade, expiry and generation rows leave their own tombstones.
+  if (is_expiry(name)) {
+    const ByteView key = ByteView(name).substr(collection.size());
+    // For any other cause, the key's contents are removed as well.
+    if (mvcc_.upgraded_at() && how == How::kErased && !is_element(key)) {
+      note_removal(std::string(key));
+    }
+  } else if (collection.back() == static_cast<char>(DataType::kGeneration)) {
+    if (mvcc_.upgraded_at()) note_removal(collection_of(name).key);
+  } else if (tally_of(table(), collection) == 0 && is_client_collection(collection)) {
+    note_removal(collection_of(name).key);
   }
 }
 
-void MvccData::derive(const std::string& name, const std::optional<std::string>& value, How how) {
-  KeyEvents& events = mvcc_.events();
-  if (!is_element(name)) return events.changed(table(), name, events.wanted() && has(name), how);
-  std::optional<std::string> was;
-  if (has_order(name)) {
-    was = get(name);
-  } else if (has(name)) {
-    was.emplace();
+// A string has a history anyway. The merge of orphans needs every removal since its mode switch.
+void MvccData::note_removal(const std::string& key) {
+  if (!mvcc_.upgraded_at() || mvcc_.pinned_revision() || has(key)) {
+    return mvcc_.mark_deleted(deletion_mark(key));
   }
+  const std::uint64_t generation = data::generation_of(*this, key);
+  CollectionSizes sizes(key, generation);
+  for (const DataType type : kDataTypes) {
+    if (sizes.of(table(), type) == 0) continue;
+    const std::string collection = collection_name(key, type, generation);
+    // A write that changes nothing only advances the collection's revision.
+    return element_changed(mvcc_.table(), collection, "", "", mvcc_.revision());
+  }
+  record_removal(mvcc_.table(), key, mvcc_.revision());
+}
+
+bool MvccData::set_element(const std::string& name, const std::optional<std::string>& value,
+                           How how) {
+  const std::optional<std::string> was = mvcc_.set_element(name, value, has_order(name));
   element_changed(mvcc_.table(), name, was, value,
                   watched_revision(table(), name, next(mvcc_.facts().revision)));
   if (is_expiry(name)) mvcc_.moments().changed(value);
-  events.changed(table(), name, was.has_value(), how);
+  mvcc_.events().changed(table(), name, was.has_value(), how);
+  return was.has_value();
 }
 
 }  // namespace capstan::cp

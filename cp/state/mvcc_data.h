@@ -1,11 +1,12 @@
 // The rows of the CP state machine, for the commands of datatypes/data_command.h.
 //
-// Every row is an MVCC key. Writes must happen between Mvcc::begin() and Mvcc::end().
+// Writes must happen between Mvcc::begin() and Mvcc::end().
 #pragma once
 
 #include <cstdint>
 #include <optional>
 #include <string>
+#include <utility>
 
 #include "cp/state/lease.h"
 #include "cp/state/mvcc.h"
@@ -31,7 +32,9 @@ class MvccData final : public EngineStore {
              const NameVisitor& visit) const override;
   const Table& table() const override { return mvcc_.table(); }
 
-  void put(const std::string& name, std::string value) override { write(name, value, How::kPut); }
+  void put(const std::string& name, std::string value) override {
+    write(name, std::move(value), How::kPut);
+  }
   void add(const std::string& name, std::int64_t by) override;
   void keep(const std::string& name) override;
   void erase(const std::string& name) override { remove(name, How::kErased); }
@@ -63,10 +66,12 @@ class MvccData final : public EngineStore {
  private:
   using How = KeyEvents::How;
 
-  void write(const std::string& name, const std::string& value, How how);
+  void write(const std::string& name, std::string value, How how);
   void remove(const std::string& name, How how);
-  // Updates the indexes and the events before a row changes.
-  void derive(const std::string& name, const std::optional<std::string>& value, How how);
+  // Also updates the indexes and the events. Returns whether the element existed.
+  bool set_element(const std::string& name, const std::optional<std::string>& value, How how);
+  // Makes last_change() see that the key has lost a row.
+  void note_removal(const std::string& key);
 
   Mvcc& mvcc_;
   const Micros lease_time_;

@@ -100,6 +100,15 @@ std::optional<std::string> with_increment(const std::string& before, const Orpha
 
 }  // namespace
 
+OrphanStore::OrphanStore(Table& table, Mvcc& mvcc, const Leases& leases)
+    : table_(table), mvcc_(mvcc), leases_(leases) {
+  mvcc_.set_pinned_revision([this] {
+    Revision last;
+    for (const auto& [epoch, state] : counters_) last = std::max(last, state.switched_at);
+    return last;
+  });
+}
+
 void OrphanStore::clear() {
   counters_.clear();
   erased_up_to_.clear();
@@ -253,9 +262,7 @@ void OrphanStore::each_orphan(const KeyspaceRule& rule, const Visitor& visit) co
 bool OrphanStore::may_have_had(const KeyspaceRule& rule, const std::string& name) const {
   const auto state = counters_.find(ended(rule));
   if (state == counters_.end()) return false;
-  const auto then = static_cast<std::int64_t>(state->second.switched_at.value);
-  return mvcc_.check_revision(then) ||
-         mvcc_.range({.range = {name, ""}, .revision = then, .count_only = true}).count > 0;
+  return mvcc_.may_have_existed(name, state->second.switched_at);
 }
 
 // Returns false if an operator must decide.

@@ -31,8 +31,7 @@ namespace capstan::cp {
 
 class OrphanStore {
  public:
-  OrphanStore(Table& table, Mvcc& mvcc, const Leases& leases)
-      : table_(table), mvcc_(mvcc), leases_(leases) {}
+  OrphanStore(Table& table, Mvcc& mvcc, const Leases& leases);
 
   void clear();  // resets the state in memory, before a decode()
   void decode(Reader& in);

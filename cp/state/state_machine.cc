@@ -20,6 +20,8 @@
 //   "cp/clock"                        i64 ms that convert a stored deadline to Unix time,
 //                                     v earliest and v latest Unix microseconds. Without this row,
 //                                     deadlines use the lease clock.
+//   "cp/layout"                       v revision at the LayoutUpgrade, u64 history digest at that
+//                                     or at the compacted revision, whichever is later
 //   "cp/alarms"                       list(u64 member, u8 type, u8 self-reported)
 //   "cp/auth"                         u8 enabled, v auth revision, b token key, u64 digest
 //   "cp/auth/u/", name                b password hash, v auth revision of the password,
@@ -161,6 +163,7 @@ StateMachine::Position StateMachine::load() {
   const auto bytes = table_.get(Space::kMeta, kStateKey);
   Row row = bytes ? parse_row(*bytes) : Row{};
   mvcc_.set_facts(row.facts);
+  mvcc_.load_layout();
   mvcc_.lose_changes();
   mvcc_.moments().load();
   mvcc_.clock().load(table_);
@@ -337,6 +340,7 @@ void StateMachine::apply_body(const Command& command, Term term, const Answerer*
       [&](const WallTime& wall) {
         mvcc_.clock().apply(wall, leases_.facts().time, mvcc_.moments().any());
       },
+      [&](const LayoutUpgrade&) { mvcc_.upgrade(); },
       [&](const LeaseGrantRequest& grant) {
         if (!(out.refusal = leases_.grant(grant))) out.body = LeaseGrantResult{grant.id, grant.ttl};
       },
@@ -478,7 +482,8 @@ std::optional<Applied> StateMachine::recall(const Command& command) const {
         [&](const AuthRequest&) { out.body = AuthResult{}; },
         [&](const OutcomeRequest& request) { out.body = outcome(request); },
         [&](const KeyspaceRequest& request) { out.body = keyspaces_.answer(request); },
-        [&]<OneOf<AlarmRequest, MemberChangeRequest, KeyspaceStep, LeaseTime, LeaseExpiry, WallTime>
+        [&]<OneOf<AlarmRequest, MemberChangeRequest, KeyspaceStep, LeaseTime, LeaseExpiry, WallTime,
+                  LayoutUpgrade>
                 T>(const T&) { out.body = AlarmResult{}; }};
     std::visit(repeat, command.body);
   }

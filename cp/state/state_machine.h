@@ -92,8 +92,8 @@ class StateMachine {
   void bump_revision(std::uint64_t amount) {
     Mvcc::Facts facts = mvcc_.facts();
     facts.revision.value += amount;
-    facts.compacted = facts.revision;
     mvcc_.set_facts(facts);
+    mvcc_.compact(static_cast<std::int64_t>(facts.revision.value));
   }
 
   // Reads of the present state. A txn must be read-only.

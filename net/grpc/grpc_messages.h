@@ -62,7 +62,7 @@ std::string encode_etcd_json(GrpcMethod method, Reply& reply);
 // The answer to a range in parts, without a prefix: a head, a row for each key, a tail. A
 // row takes key and value out of `kv`.
 std::string range_head(const ReplyHeader& header);
-std::size_t range_row_bytes(KeyValue& kv);
+std::size_t range_row_bytes(const KeyValue& kv, std::size_t value_bytes);
 void append_range_row(KeyValue& kv, std::string& out);
 std::string range_tail(bool more, std::int64_t count);
 // Appends gRPC messages of RangeStream, about 1 MiB each, and takes the keys and values out of

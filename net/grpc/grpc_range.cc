@@ -32,7 +32,11 @@ bool GrpcRange::produce(std::string& out) {
 }
 
 void GrpcRange::measure(RangeStream::Slice& slice, std::string& out) {
-  for (KeyValue& kv : slice.kvs) bytes_ += range_row_bytes(kv);
+  for (std::size_t i = 0; i < slice.kvs.size(); ++i) {
+    const KeyValue& kv = slice.kvs[i];
+    const bool omitted = !slice.omitted_sizes.empty();
+    bytes_ += range_row_bytes(kv, omitted ? slice.omitted_sizes[i] : kv.value.size());
+  }
   if (!slice.last) return;
   const std::string head = range_head(header_);
   const std::uint64_t bytes = head.size() + bytes_ + range_tail(slice.more, slice.count).size();

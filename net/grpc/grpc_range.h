@@ -1,6 +1,6 @@
 // The answer to KV.Range where it is too long to be held: one message all the same, as clients
-// expect, written piece by piece. Its length stands before it, so the range is read twice: once to
-// measure it, once to send it. KV.RangeStream reads it once, and sends a message for each slice.
+// expect, written piece by piece. Its length stands before it, so a first pass over the keys
+// measures it. KV.RangeStream needs no such pass, and sends a message for each slice.
 #pragma once
 
 #include <cstdint>
@@ -17,7 +17,9 @@ namespace capstan::net {
 class GrpcRange final : public GrpcStream {
  public:
   GrpcRange(GrpcMethod method, const ReplyHeader& header, std::shared_ptr<RangeStream> range)
-      : method_(method), header_(header), range_(std::move(range)) {}
+      : method_(method), header_(header), range_(std::move(range)) {
+    if (method_ != GrpcMethod::kRangeStream) range_->omit_values();
+  }
 
   bool produce(std::string& out) override;
 

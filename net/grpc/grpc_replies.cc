@@ -275,10 +275,15 @@ std::string range_head(const ReplyHeader& header) {
 }
 
 // A field of kvs: tag 2 of type 2, length, message.
-std::size_t range_row_bytes(KeyValue& kv) {
-  Scratch<mvccpb::KeyValue> row;
-  fill(*row, kv);
-  const std::size_t bytes = row->ByteSizeLong();
+std::size_t range_row_bytes(const KeyValue& kv, std::size_t value_bytes) {
+  // Each tag takes one byte, and a field with its default value is omitted.
+  const auto number = [](std::uint64_t value) -> std::size_t {
+    return value == 0 ? 0 : 1 + CodedOutputStream::VarintSize64(value);
+  };
+  const std::size_t bytes = number(kv.key.size()) + kv.key.size() +
+                            number(kv.create_revision.value) + number(kv.mod_revision.value) +
+                            number(kv.version) + number(value_bytes) + value_bytes +
+                            number(static_cast<std::uint64_t>(kv.lease));
   return 1 + CodedOutputStream::VarintSize64(bytes) + bytes;
 }
 

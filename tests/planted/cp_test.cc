@@ -15,6 +15,7 @@
 #include "tests/cp/engine/restored_disks.h"
 #include "tests/cp/raft/returning_disk.h"
 #include "tests/cp/raft/reused_copy.h"
+#include "tests/cp/state/layout_scenarios.h"
 
 namespace capstan::test {
 namespace {
@@ -108,6 +109,15 @@ TEST_CASE("mutants: stalled or repeated replication of large entries is caught")
   check_caught(kFullWindowSilent, full_window_survives_lost_acknowledgements);
   check_caught(kLargeProbe, [] { return copies_for_a_slow_disk(false) == 1; });
   check_caught(kTimeoutIgnoresSize, [] { return copies_for_a_slow_disk(true) == 1; });
+}
+
+TEST_CASE("mutants: a wrong count, a missed removal and an unconverted element are caught") {
+  check_caught(cp::Mutant::kCountIgnoresRevision, [] { return page_counts_match_model(1); });
+  check_caught(cp::Mutant::kConversionSkipsRow, conversion_reaches_every_element);
+  check_caught(cp::Mutant::kEvictedRemovalForgotten, [] {
+    LayoutStore store;
+    return watch_survives_many_removals(store);
+  });
 }
 
 TEST_CASE("mutants: a request that sees an expired key is caught") {

@@ -4,6 +4,8 @@
 #include <algorithm>
 #include <set>
 
+#include "cp/state/element_conversion.h"
+#include "datatypes/element.h"
 #include "lab/check/linearizable.h"
 #include "tests/sim/backups.h"
 #include "tests/sim/cluster.h"
@@ -360,6 +362,10 @@ class CpRun {
     return rule.keep_for > 0 || rule.keep_revisions > 0;
   }
 
+  static bool purges_elements(const cp::Mvcc& mvcc) {
+    return mvcc.upgraded_at() && mvcc.facts().compacted > mvcc.upgraded_at();
+  }
+
   // What a compaction frees goes by itself, everywhere, and nothing else does.
   void check_swept() {
     if (world().failed()) return;
@@ -367,6 +373,8 @@ class CpRun {
       for (int node : members_) {
         const cp::Mvcc& mvcc = engine(node).mvcc();
         if (mvcc.sweep_state().swept != mvcc.facts().compacted) return false;
+        const bool converts = cp::conversion_phase(mvcc.table()) != cp::ConversionPhase::kDone;
+        if (converts && purges_elements(mvcc)) return false;
       }
       return true;
     });
@@ -385,12 +393,12 @@ class CpRun {
       }
       std::set<std::uint64_t> want, kept;
       if (compacted > 0) {
-        for (const auto& [name, changed] : truth_.changed_at(compacted)) want.insert(changed);
+        for (const auto& [name, changed] : truth_.changed_at(compacted)) {
+          if (!is_element(name) || !purges_elements(mvcc)) want.insert(changed);
+        }
       }
-      for (std::uint64_t revision = std::max<std::uint64_t>(compacted, 2);
-           revision <= mvcc.facts().revision.value; ++revision) {
-        want.insert(revision);
-      }
+      want.insert(truth_.logged().lower_bound(compacted),
+                  truth_.logged().upper_bound(mvcc.facts().revision.value));
       mvcc.changes({1}, mvcc.facts().revision, [&](cp::Place place, const cp::ChangeView&) {
         kept.insert(place.revision);
         return true;

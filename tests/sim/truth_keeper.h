@@ -3,6 +3,8 @@
 // is judged against it.
 #pragma once
 
+#include <set>
+
 #include "cp/engine/engine.h"
 #include "tests/sim/history_check.h"
 
@@ -16,8 +18,11 @@ class TruthKeeper {
   // By name, also of elements of collections: the revision of the last change of what is there.
   using Changed = std::map<std::string, std::uint64_t>;
   const Changed& changed_at(std::uint64_t revision) const { return changed_[revision]; }
+  // The revisions that had a row in the history.
+  const std::set<std::uint64_t>& logged() const { return logged_; }
 
  private:
+  std::set<std::uint64_t> logged_;
   Truth truth_{{}, {}};  // revision 1 is empty
   std::vector<Changed> changed_{{}, {}};
 };

@@ -1,0 +1,54 @@
+#include "cp/engine/element_converter.h"
+
+#include <algorithm>
+#include <cstddef>
+#include <cstdint>
+
+#include "core/util/check.h"
+#include "core/util/trace.h"
+#include "cp/state/element_conversion.h"
+
+namespace capstan::cp {
+
+void ElementConverter::tick() {
+  if (ctx_.installing || ctx_.stopping || purging_ || ctx_.now.monotonic < rests_until_) return;
+  if (!ctx_.machine.mvcc().upgraded_at()) return;
+  rests_until_ = ctx_.now.monotonic + kSecond;  // unless there is work; a snapshot can bring some
+  const ConversionPhase phase = conversion_phase(ctx_.table);
+  if (phase == ConversionPhase::kCopy) copy();
+  if (phase == ConversionPhase::kPurge) purge();
+}
+
+void ElementConverter::copy() {
+  constexpr std::size_t kRows = 512, kColdRows = 16;
+  const std::uint64_t quota = space_.quota();
+  const bool near_quota = quota != 0 && ctx_.base.bytes_live() + ctx_.table.bytes() > quota / 4 * 3;
+  if (near_quota || !ctx_.disk.writes_allowed()) return;
+  rests_until_ = 0;
+  if (ctx_.table.bytes() > ctx_.config.checkpoint_table_bytes) return;
+  copy_element_values(ctx_.table,
+                      std::min(ctx_.base.is_cold() ? kColdRows : kRows, ctx_.config.sweep_changes));
+  log_.on_local_change();
+  if (conversion_phase(ctx_.table) == ConversionPhase::kCopy) return;
+  log_.request_checkpoint();
+  trace(Level::kInfo, "elements_converted",
+        ctx_.config.name + " has converted its collections and TTLs to cluster version 4");
+}
+
+void ElementConverter::purge() {
+  constexpr Micros kRestPerStepTime = 3;
+  const Revision upgraded_at = ctx_.machine.mvcc().upgraded_at();
+  if (ctx_.machine.mvcc().sweep_state().swept <= upgraded_at) return;
+  if (!is_purge_ready(ctx_.base)) return;
+  CAPSTAN_ASSERT(!purging_ && !ctx_.installing);
+  purging_ = true;
+  const auto step = [upgraded_at, rows = ctx_.config.sweep_changes](const BaseView& base) {
+    return purge_element_history(base, upgraded_at, rows);
+  };
+  ctx_.disk.amend(step, ctx_.guard([this, begun = ctx_.now.monotonic] {
+    purging_ = false;
+    rests_until_ = ctx_.now.monotonic + kRestPerStepTime * ctx_.since(begun);
+  }));
+}
+
+}  // namespace capstan::cp

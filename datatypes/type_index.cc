@@ -1,0 +1,66 @@
+#include "datatypes/type_index.h"
+
+#include <algorithm>
+#include <cstddef>
+#include <utility>
+#include <vector>
+
+namespace capstan {
+namespace {
+
+constexpr ByteView kTypeIndexProgress = "u";
+
+}  // namespace
+
+bool has_version_4_indexes(const Table& table) {
+  return table.get(Space::kTally, kTypeIndexProgress).has_value();
+}
+
+std::string type_index_row(ByteView collection) {
+  return std::string("k").append(collection.substr(0, collection.size() - 1));
+}
+
+bool build_type_index(Table& table) {
+  constexpr std::size_t kRows = 512, kColdRows = 32, kBytes = 128 << 10;
+  const std::optional<std::string> from = table.get(Space::kTally, kTypeIndexProgress);
+  if (from ? from->empty() : collections(table) == 0) return false;
+  if (!table.prepare_scan(Space::kTally)) return true;
+  std::vector<std::string> found;
+  std::string next;
+  std::size_t bytes = 0;
+  table.scan(Space::kTally, from ? ByteView(*from) : kElementArea, {},
+             [&](ByteView name, ByteView) {
+               if (found.size() >= (table.is_cold() ? kColdRows : kRows) || bytes >= kBytes) {
+                 next = name;
+                 return false;
+               }
+               bytes += found.emplace_back(name).size();
+               return true;
+             });
+  // The step can be suspended, so the index is declared complete only after its rows.
+  if (!from) table.put(Space::kTally, kTypeIndexProgress, kElementArea);
+  for (const std::string& collection : found) update_type_index(table, collection, true);
+  table.put(Space::kTally, kTypeIndexProgress, next);
+  return true;
+}
+
+void update_type_index(Table& table, ByteView collection, bool exists) {
+  const char type = collection.back();
+  const bool is_data = std::ranges::count(kDataTypes, static_cast<DataType>(type)) > 0;
+  if (!is_data || !has_version_4_indexes(table)) return;
+  const std::string row = type_index_row(collection);
+  std::string types = table.get(Space::kTally, row).value_or("");
+  std::erase(types, type);
+  if (exists) types.insert(std::ranges::lower_bound(types, type), type);
+  types.empty() ? table.erase(Space::kTally, row) : table.put(Space::kTally, row, types);
+}
+
+std::uint64_t CollectionSizes::of(const Table& table, DataType type) {
+  if (!std::exchange(loaded_, true) && table.get(Space::kTally, kTypeIndexProgress) == "") {
+    types_ = table.get(Space::kTally, type_index_row(name_)).value_or("");
+  }
+  name_.back() = static_cast<char>(type);
+  return types_ && !types_->contains(name_.back()) ? 0 : tally_of(table, name_);
+}
+
+}  // namespace capstan
