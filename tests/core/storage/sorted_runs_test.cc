@@ -77,7 +77,8 @@ struct RunStore {
   void erase_every(std::size_t nth, std::size_t of_first = SIZE_MAX) {
     Batch batch;
     for (std::size_t i = 0; const auto& [key, value] : model) {
-      if (i < of_first && i++ % nth == 0) batch[key] = std::nullopt;
+      if (i == of_first) break;
+      if (i++ % nth == 0) batch[key] = std::nullopt;
     }
     commit(batch);
   }
