@@ -7,6 +7,7 @@
 #include <string>
 #include <vector>
 
+#include "ap/wire/loss.h"
 #include "cli/cli.h"
 #include "cli/conflict_list.h"
 #include "cli/misrouted_restore.h"
@@ -174,9 +175,17 @@ int restore_command(Cli& cli) {
     }
     return repeat_writes(cli, writes);
   }
+  if (lost.winner_id.empty() && lost.winner_value == ap::kPartlyApplied) {
+    report_not_restored("the cluster has counted an unknown part of the amount " +
+                        printable(lost.loser_value) + ". Check " + row_text(lost.key) +
+                        " and add the rest yourself. Nothing changed.");
+    return kExitRefused;
+  }
   if (is_lost_increment(lost) && !is_element(lost.key)) return repeat_writes(cli, {lost});
   if (is_element(lost.key)) {
-    report_not_restored("cannot restore " + restore_advice(lost.key) + " in redis-cli for " +
+    const std::string advice =
+        is_lost_increment(lost) ? "an increment; add it again" : restore_advice(lost.key);
+    report_not_restored("cannot restore " + advice + " in redis-cli for " +
                         row_text(lost.key) + " " + value_of(lost.loser_value, lost.loser_deletes));
     return kExitUsage;
   }

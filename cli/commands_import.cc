@@ -208,7 +208,7 @@ void print_import(const Cli& cli, const StoreImport& store) {
   cli.plain() ? cli.talk(text) : cli.print(outcome_sign(store.outcome, cli.out_ink()) + text);
 }
 
-// A snapshot omits the store of a keyspace that the node knew to have left AP mode.
+// A snapshot omits the store of a keyspace that the node knew to have switched twice.
 std::vector<std::string> import_warnings(const std::string& path, const BackupManifest& manifest) {
   std::vector<std::string> warnings = manifest.warnings;
   std::error_code error;
@@ -230,7 +230,7 @@ int import_writes_command(Cli& cli) {
     return cli.usage("expected the data directory of a stopped node: capstan import-writes DIR");
   }
   const std::string& path = cli.words()[0];
-  OfflineBackup directory(path);
+  OfflineBackup directory(path, OfflineBackup::Purpose::kImport);
   const Result<NodeSnapshot> snapshot = directory.snapshot();
   if (!snapshot) return cli.usage(snapshot.error().context + ". Nothing changed.");
   const auto keyspaces = cli.ask_for<KeyspacesResult>(KeyspaceRequest{}, true);

@@ -198,6 +198,8 @@ std::vector<DataRequest> commands_of(std::vector<Conflict> writes) {
   add_sketch_commands(key, writes, commands);
   if (const auto deadline = deadline_of(writes)) {
     commands.push_back({{"pexpireat", key, std::to_string(*deadline)}});
+  } else if (std::ranges::any_of(writes, is_ttl_write)) {
+    commands.push_back({{"persist", key}});
   }
   return commands;
 }

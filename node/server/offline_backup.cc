@@ -114,6 +114,7 @@ std::string OfflineBackup::founding_id() const {
 }
 
 void OfflineBackup::warn(GroupId id, const std::string& text) {
+  if (purpose_ == Purpose::kImport && id == kRaftGroup) return;
   snapshot_.manifest.warnings.push_back(directory(id) + " " + text);
 }
 
@@ -183,7 +184,7 @@ Status OfflineBackup::add_cp_store() {
   rules_ = machine.keyspaces().rules();
   snapshot_.describe(rules_);
   for (const KeyspaceRule& rule : rules_.all()) {
-    if (rule.mode != Mode::kCp) continue;
+    if (rule.mode != Mode::kCp || purpose_ == Purpose::kImport) continue;
     if (Status added = add_orphans(machine, rule, position.applied.term); !added) return added;
   }
   last_epoch_ = machine.keyspaces().last_epoch();
@@ -261,6 +262,12 @@ Status OfflineBackup::add_ap_store(const KeyspaceRule& rule) {
 
 Status OfflineBackup::add_keyspaces() {
   for (const KeyspaceRule& rule : rules_.all()) {
+    if (purpose_ == Purpose::kImport && rule.mode == Mode::kCp && !rule.within &&
+        rule.proof.from > Epoch{1}) {
+      const KeyspaceRule ended{
+          .prefix = rule.prefix, .mode = Mode::kAp, .epoch = rule.proof.from, .handed_over = true};
+      if (Status added = add_ap_store(ended); !added) return added;
+    }
     if (!has_own_ap_store(rule)) continue;
     if (Status added = add_ap_store(rule); !added) return added;
   }

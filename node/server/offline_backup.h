@@ -22,7 +22,10 @@ std::string store_directory(const std::string& root, const BackupManifest& manif
 
 class OfflineBackup {
  public:
-  explicit OfflineBackup(std::string path) : path_(std::move(path)) {}
+  // An import also gets the AP stores that a switch has ended, and no warning about the Raft log.
+  enum class Purpose : std::uint8_t { kRestore, kImport };
+  explicit OfflineBackup(std::string path, Purpose purpose = Purpose::kRestore)
+      : path_(std::move(path)), purpose_(purpose) {}
 
   // Call it once. The snapshot must not outlive this object. A backend that fails during WAL replay
   // ends the process with an error message.
@@ -42,6 +45,7 @@ class OfflineBackup {
   Status add_keyspaces();
 
   std::string path_;
+  Purpose purpose_;
   Identity identity_;
   std::list<DataDir> stores_;
   Recovered default_wal_;  // of an AP default store, which can also hold orphans

@@ -119,6 +119,23 @@ def import_lists_the_writes_to_keys_that_have_moved(cluster, placement, how):
     assert 8000 < n1.redis("TTL", prefix + "k") <= 9000
 
 
+@cluster_case(on=AP_IN_CP)
+def import_reads_a_member_that_has_seen_the_switch(cluster):
+    n1, _, n3 = cluster.nodes
+    run(n3, "a/", "INCRBY @n 10; SET @t v EX 9000")
+    isolate(cluster, n3)
+    run(n3, "a/", "INCRBY @n 5; PERSIST @t")
+    cluster.remove(n3)
+    wait_until(lambda: n1.cli("switch-mode", "a/", "--mode=cp"))
+    n3.lab("heal")
+    n3.wait_exit()
+    n1.cli("import-writes", n3.data)
+    lost = json.loads(n1.cli("conflicts", "--json").stdout)["conflicts"]
+    errors = {one["key"]: n1.cli("restore", one["loser_id"], check=False).stderr for one in lost}
+    assert "unknown part of the amount 15" in errors["a/n"], errors
+    assert_equal(run(n1, "a/", "GET @n; TTL @t"), ["10", -1])
+
+
 @cluster_case(on=DEFAULT_AP)
 def import_refuses_an_earlier_cluster_with_the_same_flags(cluster):
     n1, _, n3 = cluster.nodes
