@@ -98,16 +98,19 @@ std::optional<std::string> with_increment(const std::string& before, const Orpha
   return data::counter_text(before, *by, kind);
 }
 
-}  // namespace
-
-OrphanStore::OrphanStore(Table& table, Mvcc& mvcc, const Leases& leases)
-    : table_(table), mvcc_(mvcc), leases_(leases) {
-  mvcc_.set_pinned_revision([this] {
+// The constructor must not do this, because Keyspaces::with() makes temporary stores.
+void pin_last_switch(Mvcc& mvcc, const auto& counters) {
+  mvcc.set_pinned_revision([&counters] {
     Revision last;
-    for (const auto& [epoch, state] : counters_) last = std::max(last, state.switched_at);
+    for (const auto& [epoch, state] : counters) last = std::max(last, state.switched_at);
     return last;
   });
 }
+
+}  // namespace
+
+OrphanStore::OrphanStore(Table& table, Mvcc& mvcc, const Leases& leases)
+    : table_(table), mvcc_(mvcc), leases_(leases) {}
 
 void OrphanStore::clear() {
   counters_.clear();
@@ -116,6 +119,7 @@ void OrphanStore::clear() {
 }
 
 void OrphanStore::decode(Reader& in) {
+  pin_last_switch(mvcc_, counters_);
   for (std::uint64_t left = in.varint(); left > 0 && in.ok(); --left) {
     const Epoch epoch{in.varint()};
     counters_[epoch] = {{in.varint()}, in.varint(), in.varint(), in.varint()};
@@ -175,6 +179,7 @@ void OrphanStore::exclude_absent(KeyspaceRule& rule, const std::vector<MemberId>
   std::erase_if(rule.copies, [&](const CopyReport& copy) { return !took_part(copy.member); });
   std::erase_if(rule.without, took_part);
   if (!rule.without.empty()) counters_[rule.epoch].switched_at = mvcc_.facts().revision;
+  pin_last_switch(mvcc_, counters_);
 }
 
 bool OrphanStore::add_report(KeyspaceRule& rule, const KeyspaceStep& step) {
