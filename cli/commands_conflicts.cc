@@ -66,8 +66,7 @@ int conflicts_command(Cli& cli) {
                 time_ago(one->loser_wall) + "  " + one->loser_id);
     } else {
       cli.print(row_text(one->key) + "  " + lost + "  lost to  " + won + "  " +
-                time_ago(one->loser_wall != 0 ? one->loser_wall : one->winner_wall) + "  " +
-                one->loser_id);
+                time_ago(one->loser_wall) + "  " + one->loser_id);
     }
   }
   if (shown.empty()) cli.talk("(no write was lost to a concurrent write)");

@@ -6,7 +6,6 @@
 #include <algorithm>
 
 #include "ap/replica/stability.h"
-#include "ap/wire/mutants.h"
 
 namespace capstan::ap {
 
@@ -17,8 +16,7 @@ inline bool must_pull_first(const Stability& stability, const VersionVector& our
     return stability.is_retired(entry.first) && !ours.covers({entry.first, entry.second});
   };
   return stability.forgotten_by(peer) < stability.forgotten() &&
-         !theirs.covers(stability.trimmed()) && std::ranges::any_of(theirs.entries(), is_missing) &&
-         !mutants::horizon_sent_first;
+         !theirs.covers(stability.trimmed()) && std::ranges::any_of(theirs.entries(), is_missing);
 }
 
 }  // namespace capstan::ap

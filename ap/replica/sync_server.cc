@@ -44,7 +44,7 @@ bool SyncServer::serves_full_sync() const {
 void SyncServer::receive(MemberId from, const SyncRequest& request) {
   using Why = SyncRefused::Why;
   if (exposed_.held_back_from(from) ||
-      (options_.cluster_version() < ClusterVersion::k4 &&
+      (options_.cluster_version() < ClusterVersion::k4 && !mutants::horizon_sent_first &&
        must_pull_first(stability_, causal_.vector(), from, request.vector))) {
     return journal_.send_sync(from, SyncRefused{request.session, Why::kUnknownSession});
   }

@@ -482,13 +482,13 @@ TEST_CASE_FIXTURE(
 }
 
 TEST_CASE("engine: a disk that takes no checkpoint holds writes up, and the table stays small") {
-  constexpr std::size_t kPart = 4096;
+  constexpr std::size_t kPart = 2 * kApplyBytesMax;  // one turn can overshoot by half a part
   CpCluster cluster({.checkpoint_table_bytes = kPart});
   const int leader = cluster.elect();
   for (int n = 1; n <= 3; ++n) cluster.disk(n).checkpoints_held = true;
   std::vector<test::PendingReply> replies;
   for (int i = 0; i < 200; ++i) {
-    replies.push_back(cluster.put(leader, "k" + std::to_string(i), std::string(1000, 'v')));
+    replies.push_back(cluster.put(leader, "k" + std::to_string(i), std::string(kPart / 20, 'v')));
     cluster.run();
   }
   CHECK(!*replies.back());

@@ -195,11 +195,11 @@ TEST_CASE("long commands: the first range after many puts sorts the memtable in 
   TxnRequest puts;
   puts.in_order = true;
   for (std::size_t i = 0; i < kKeys; ++i)
-    puts.success.push_back({PutRequest{std::to_string(i), "v"}});
+    puts.success.push_back({PutRequest{"k" + std::to_string(i), "v"}});
   REQUIRE(cluster.ask(1, puts).outcome == Outcome::kOk);
   for (const bool first : {true, false}) {
     Request request;
-    request.body = RangeRequest{.range = {"9998", "9999"}};
+    request.body = RangeRequest{.range = {"k9998", "k9999"}};
     std::optional<Reply> reply;
     cluster.engine(1).submit(std::move(request), [&](Reply&& done) { reply = std::move(done); });
     int turns = 0;
