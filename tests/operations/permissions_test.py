@@ -60,7 +60,7 @@ ROUTE_NEEDS = table(
              "/api/v1/members /api/v1/routes /api/v1/events /livez/{check} /readyz/{check} "
              "/debug/vars /v3/watch"),  # etcd_api_test.py checks watches over a WebSocket
     (LOGIN, "/api/v1/session /api/v1/ledger /api/v1/books /api/v1/heal-report"),
-    (READ_ALL, "/api/v1/conflicts"))
+    (READ_ALL, "/api/v1/conflicts /api/v1/conflicts/archive"))
 
 # JSON operations and gRPC methods. The samples name other users and roles than the caller's.
 CALL_NEEDS = table(

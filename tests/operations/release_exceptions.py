@@ -93,9 +93,11 @@ CORRECTIONS = [
             ("operations/permissions_test.py", " keyspace_create ",
              " keyspace_create keyspace_configure ")]}),
     Correction(
-        "The permission test requires a sample of the operation `import`",
+        "The permission test requires entries for the operation `import` and the conflict archive",
         edits={release: [
             ("operations/api_samples.py", '("explain", ', '("import", {}), ("explain", '),
+            ("operations/permissions_test.py", '"/api/v1/conflicts',
+             '"/api/v1/conflicts/archive /api/v1/conflicts'),
             ("operations/permissions_test.py", '"defragment hash ', '"import defragment hash ')]
             for release in (V0_2, V0_3)}),
     Correction(
