@@ -149,7 +149,8 @@ inline std::string backup_during_merge() {
   return *piece ? "" : piece->error().detail;
 }
 
-// Node 1 has begun to merge a sync that exceeds its memtable and the reserve for requests.
+// Node 1 has begun to merge a sync that exceeds its memtable and the reserve for requests. A frozen
+// memtable can hold another half of that reserve.
 struct LargeMerge : QuietCluster {
   static constexpr int kKeys = 400;
 
@@ -158,7 +159,7 @@ struct LargeMerge : QuietCluster {
       return carries_ap_writes(message);
     };
     for (int i = 0; i < kKeys; ++i) {
-      REQUIRE(insist(0, PutRequest{.key = scenario_key(i), .value = std::string(60'000, 'v')}));
+      REQUIRE(insist(0, PutRequest{.key = scenario_key(i), .value = std::string(70'000, 'v')}));
     }
     cluster.wait(kSecond);
     cluster.net->drop = nullptr;
