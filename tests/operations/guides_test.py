@@ -13,7 +13,7 @@ AP_TEXTS = {
     'mode = "cp"': 'mode = "ap"',
     "--mode=cp": "--mode=ap",
     r"cp  (\d) of \d voters, tolerates 1 failure": r"ap  \1 of \1 replicas respond",
-    r"ok n1:.*": "ok (local)…",
+    r"ok (n1:.*, on) .*": r"ok…\1…",  # "ok (local)" until n1 has heard from both peers
     r"(?<=restored into try:).*": "…",
     r"(?m)(?<=:2379)$": "…",  # the new member is still joining
     r"removed n3;.*": "…n3…removed…",
