@@ -197,6 +197,13 @@ OrExit<std::vector<PeerStatus>> Cli::members_to_ask() {
   auto list = members();
   if (!list) return std::unexpected(list.error());
   if (only_member_at_) list->front().client_urls = {url_text(*only_member_at_)};
+  // A member that its peers do not reach may still answer this client.
+  std::vector<Endpoint> doubtful;
+  for (const PeerStatus& member : *list) {
+    const std::optional<Endpoint> at = client_address(member);
+    if (at && !member.self && !member.reachable) doubtful.push_back(*at);
+  }
+  client_->skip_silent(doubtful, flags_.has("timeout") ? flags_.micros("timeout") : 3 * kSecond);
   const auto all = live_endpoints();
   if (!all) return std::unexpected(all.error());
   std::optional<ApiAnswer> problem;

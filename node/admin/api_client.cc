@@ -94,6 +94,7 @@ struct ApiClient::State {
   Micros timeout;
   std::shared_ptr<net::TlsContext> tls;
   std::string token;
+  std::vector<ApiAnswer> silent;
   net::Loop loop;
   std::unique_ptr<net::HttpClient> http = net::HttpClient::create(loop);
 };
@@ -122,6 +123,14 @@ std::vector<ApiAnswer> ApiClient::ask_all(const std::vector<ApiCall>& calls) {
     if (calls[i].at.tls && !state_->tls) {
       answers[i].failure = ApiAnswer::Failure::kTls;
       answers[i].why = "the node requires TLS; use https:// in --endpoints";
+      --waiting;
+      continue;
+    }
+    const auto silent = std::ranges::find_if(state_->silent, [&](const ApiAnswer& one) {
+      return one.at.host == calls[i].at.host && one.at.port == calls[i].at.port;
+    });
+    if (silent != state_->silent.end()) {
+      answers[i] = *silent;
       --waiting;
       continue;
     }
@@ -171,6 +180,18 @@ std::expected<std::size_t, std::vector<ApiAnswer>> ApiClient::first_responding(
   if (started > 0) state_->loop.run();
   if (winner) return *winner;
   return std::unexpected(std::move(failures));
+}
+
+void ApiClient::skip_silent(const std::vector<Endpoint>& endpoints, Micros patience) {
+  std::vector<ApiCall> calls;
+  calls.reserve(endpoints.size());
+  for (const Endpoint& at : endpoints) calls.push_back({at, "GET", "/version", ""});
+  const Micros timeout = std::exchange(state_->timeout, patience);
+  for (ApiAnswer& answer : ask_all(calls)) {
+    answer.failure = ApiAnswer::Failure::kNobody;
+    if (answer.timed_out) state_->silent.push_back(std::move(answer));
+  }
+  state_->timeout = timeout;
 }
 
 ApiAnswer ApiClient::ask(const ApiCall& call) { return std::move(ask_all({call}).front()); }

@@ -69,6 +69,8 @@ class ApiClient {
   // start of at most a second over the next. If none responds, the error has every failure.
   std::expected<std::size_t, std::vector<ApiAnswer>> first_responding(
       const std::vector<Endpoint>& endpoints);
+  // Later calls fail at once, as unsent, if their endpoint does not respond within `patience` now.
+  void skip_silent(const std::vector<Endpoint>& endpoints, Micros patience);
 
  private:
   struct State;

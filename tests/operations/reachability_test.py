@@ -240,6 +240,8 @@ def commands_pass_over_a_silent_host(mode, state, how):
         for command in ("put k 2", "get k", "get k --node=n3", "redis INCR n", "lease grant 60",
                         "members", "keyspace list", "backup file", "status"):
             n2.capstan(command, n1, n2)
+        for command in ("conflicts", "heal-report", "explain k") if mode == "ap" else ():
+            assert "n1" in n2.capstan(command, n1, n2)
         assert_equal(n2.capstan("redis GET n"), "1")
 
 
