@@ -30,6 +30,21 @@ std::string lost_row_text(const std::string& name) {
   return printable(key_of_row(name)) + (data::removal_of(name) ? " set removal" : " expiry time");
 }
 
+// The rows of sets, sketches and registers have their data in the name.
+std::string late_write_text(const Conflict& write) {
+  const std::string key = printable(key_of_row(write.key));
+  const DataType type = is_element(write.key) ? collection_of(write.key).type : DataType::kHash;
+  if (type == DataType::kSketch) return key + "  (HyperLogLog register)";
+  const bool is_named =
+      type == DataType::kSet || (type == DataType::kRegister && !write.loser_deletes);
+  const auto commands = is_named ? commands_of({write}) : std::vector<DataRequest>();
+  if (commands.empty()) {
+    return lost_row_text(write.key) + "  " + value_of(write.loser_value, write.loser_deletes);
+  }
+  const std::vector<std::string>& words = commands.front().args;
+  return key + "  " + words[0] + (words.size() > 2 ? " " + printable(words[2]) : "");
+}
+
 int conflicts_command(Cli& cli) {
   if (cli.words().size() > 1) {
     return cli.usage("expected at most one key: capstan conflicts [KEY]");
@@ -61,8 +76,8 @@ int conflicts_command(Cli& cli) {
                 one->winner_id + "\t" + won);
     } else if (one->rule == kOrphanRule) {
       cli.print(lost_row_text(one->key) + "  " + lost + "  " + won + "  " + one->loser_id);
-    } else if (is_misrouted(*one)) {
-      cli.print(lost_row_text(one->key) + "  " + lost + "  " + won + "  " +
+    } else if (is_misrouted(*one) || is_list_edit(*one)) {
+      cli.print(late_write_text(*one) + "  " + won + "  " +
                 time_ago(one->loser_wall) + "  " + one->loser_id);
     } else {
       cli.print(row_text(one->key) + "  " + lost + "  lost to  " + won + "  " +
@@ -169,8 +184,14 @@ int restore_command(Cli& cli) {
   }
   if (is_misrouted(lost)) {
     std::vector<Conflict> writes;
+    std::size_t edits = 0;
     for (const auto& [id, other] : all->entries) {
       if (are_restored_together(lost, other)) writes.push_back(other);
+      edits += is_list_edit(other) && key_of_row(other.key) == key_of_row(lost.key) ? 1 : 0;
+    }
+    if (edits > 0) {
+      report_not_restored("edits inside this list that must be repeated manually: " +
+                          std::to_string(edits) + " (see capstan conflicts)");
     }
     return repeat_writes(cli, writes);
   }

@@ -5,12 +5,16 @@
 #include <charconv>
 #include <cstddef>
 #include <cstring>
+#include <set>
 #include <tuple>
 #include <utility>
 
 #include "ap/wire/loss.h"
 #include "core/util/coding.h"
+#include "core/util/hex.h"
 #include "crdt/hyperloglog.h"
+#include "crdt/sequence.h"
+#include "datatypes/data_registers.h"
 #include "datatypes/data_removals.h"
 #include "datatypes/element.h"
 #include "datatypes/expiry.h"
@@ -69,9 +73,10 @@ RedisWords register_command(const std::string& key, ByteView element, const Conf
   return adds ? RedisWords{"bounded.add", key, write.loser_value} : RedisWords{};
 }
 
-// A list element has no name, and the other types have a row for each removal.
+// The elements of the other types have no name that a command accepts.
 RedisWords delete_command(const std::string& key, const Conflict& write) {
   if (!is_element(write.key)) return {"del", key};
+  if (auto removed = data::added_element(write.key)) return {"rw.rem", key, *std::move(removed)};
   const std::string element = write.key.substr(collection_prefix(write.key).size());
   const DataType type = collection_of(write.key).type;
   if (type == DataType::kHash) return {"hdel", key, element};
@@ -79,6 +84,53 @@ RedisWords delete_command(const std::string& key, const Conflict& write) {
   if (type == DataType::kSortedSet) return {"zrem", key, element};
   if (type == DataType::kDocument) return {"json.del", key, json_path_of(element)};
   return {};
+}
+
+// Only DEL removes a row of a register or a HyperLogLog without writing its successor.
+bool implies_del(const Conflict& write, const std::set<ByteView>& written) {
+  if (!write.loser_deletes || !is_element(write.key) || data::added_element(write.key))
+    return false;
+  const DataType type = collection_of(write.key).type;
+  const std::string collection(collection_prefix(write.key));
+  const auto has_from = [&](const std::string& from, std::size_t shared) {
+    const auto at = written.lower_bound(from);
+    return at != written.end() && at->starts_with(from.substr(0, collection.size() + shared));
+  };
+  if (type == DataType::kSketch) return !has_from(write.key, 2);
+  if (type != DataType::kRegister) return false;
+  const char kind = write.key[collection.size()];
+  if (kind == 'h') return !has_from(write.key, 1);
+  if (kind == 'l') return written.lower_bound(collection + kind) == written.lower_bound(write.key);
+  if (kind == 'e' || kind == 'd') return !has_from(collection + (kind == 'e' ? 'd' : 'e'), 1);
+  return !has_from(collection + kind, 1);
+}
+
+// The context with which MV.SET replaces the siblings that the writes have removed.
+std::string removed_siblings(std::vector<Conflict> writes) {
+  std::erase_if(writes, [](const Conflict& write) {
+    return !write.loser_deletes || data::siblings_prefix(write.key).empty();
+  });
+  // The first removals concern the siblings that the cluster has.
+  std::ranges::sort(writes, {}, sequence_of);
+  writes.resize(std::min(writes.size(), data::kSiblingsMax));
+  std::string context;
+  for (const Conflict& write : writes) {
+    put_bytes(context, write.key.substr(data::siblings_prefix(write.key).size()));
+  }
+  return hex(context);
+}
+
+bool adds_to_list(const Conflict& write) {
+  return !write.loser_deletes && is_element(write.key) &&
+         collection_of(write.key).type == DataType::kList;
+}
+
+// Whether the element was pushed at the head of its list, or inserted next to such an element.
+bool is_at_head(const Conflict& write) {
+  if (!adds_to_list(write)) return false;
+  const auto steps =
+      sequence::detail::steps_of(ByteView(write.key).substr(collection_prefix(write.key).size()));
+  return !steps.empty() && steps.front().counter < 0;
 }
 
 // Empty for a row that needs no command of its own.
@@ -153,6 +205,10 @@ bool is_misrouted(const Conflict& conflict) {
                                         conflict.winner_value == ap::kMisroutedIncrement);
 }
 
+bool is_list_edit(const Conflict& conflict) {
+  return conflict.winner_id.empty() && conflict.winner_value == ap::kListEdit;
+}
+
 // A counter slot has no timestamp (ap/replica/rebuild.h, ap/replica/stale_writes.h). Neither has a
 // value from a mode switch or a restore, whose incarnation is 0.
 bool is_lost_increment(const Conflict& conflict) {
@@ -190,8 +246,22 @@ std::vector<DataRequest> commands_of(std::vector<Conflict> writes) {
   });
   writes.erase(repeated.begin(), repeated.end());
   std::vector<DataRequest> commands;
+  std::set<ByteView> written;
   for (const Conflict& write : writes) {
-    if (RedisWords words = command_of_row(key, write); !words.empty()) {
+    if (!write.loser_deletes) written.insert(write.key);
+  }
+  const auto deletes_key = [&](const Conflict& write) { return implies_del(write, written); };
+  if (std::ranges::any_of(writes, deletes_key)) commands.push_back({{"del", key}});
+  written.clear();
+  const std::string context = removed_siblings(writes);
+  const auto first = std::ranges::find_if(writes, adds_to_list);
+  const auto last = std::find_if_not(first, writes.end(), is_at_head);
+  std::reverse(first, last);
+  for (auto at = writes.begin(); at != writes.end(); ++at) {
+    if (at >= first && at < last) {
+      commands.push_back({{"lpush", key, at->loser_value}});
+    } else if (RedisWords words = command_of_row(key, *at); !words.empty()) {
+      if (words.front() == "mv.set" && !context.empty()) words.push_back(context);
       commands.push_back({std::move(words)});
     }
   }

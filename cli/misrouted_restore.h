@@ -12,6 +12,8 @@
 namespace capstan::node {
 
 bool is_misrouted(const Conflict& conflict);
+// Whether it has changed a moved list at a place that cannot be found again.
+bool is_list_edit(const Conflict& conflict);
 // Whether the lost value is an amount that was added to a counter.
 bool is_lost_increment(const Conflict& conflict);
 // Whether both are misrouted writes to one key, accepted by one node between two restarts.

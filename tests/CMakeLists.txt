@@ -62,7 +62,7 @@ capstan_unit(net_tests_code clients COLD FILES net/*.cc
   LOCAL http_server_test:kWatch http_server_test:kLock long_range_test:kRange
         service_call_test:lock_of)
 capstan_test_program(node_tests LINK ${all} capstan_test_fakes ${doctest} FILES node/*.cc)
-capstan_test_program(cli_tests LINK ${all} ${doctest} FILES cli/*.cc)
+capstan_test_program(cli_tests LINK ${all} capstan_ap_harness ${doctest} FILES cli/*.cc)
 capstan_test_program(app_tests LINK ${all} ${doctest} FILES app/*.cc
   LOCAL python_test:walk_with_etcd3)
 capstan_test_program(lab_tests LINK ${all} ${doctest} FILES lab/*.cc)

@@ -41,7 +41,8 @@ std::size_t record_misrouted(Replica& replica, const std::string& name, const Ce
             std::ranges::any_of(cell.counter.slots(), has_carried_it));
   };
   std::size_t count = 0;
-  for (const Loss& loss : stranded_writes(name, cell, Hlc::at(replica.wall()), is_known)) {
+  StrandedWrites stranded(Hlc::at(replica.wall()));
+  for (const Loss& loss : stranded.of(name, cell, is_known, nullptr)) {
     count += replica.books().misrouted(loss) ? 1 : 0;
   }
   return count;

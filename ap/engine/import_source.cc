@@ -45,6 +45,7 @@ Result<ImportSource> ImportSource::open(const BaseView& store, std::optional<Ver
   const auto is_known = [&](const Dot& dot, bool = false) {
     return held->covers(dot) || !state.vector.covers(dot);
   };
+  std::vector<std::string> moved_rows;
   read = store.scan(Space::kCell, {}, [&](ByteView name, ByteView value) {
     const Cell cell = decode_cell(value);
     bool is_missing = false;
@@ -56,10 +57,7 @@ Result<ImportSource> ImportSource::open(const BaseView& store, std::optional<Ver
       source.changes_users_ = true;
     } else if (is_of_client && has_moved && has_moved(key)) {
       source.moved_keys_.push_back(key);
-      for (Loss& loss : stranded_writes(row, cell, state.clock, is_known)) {
-        source.moved_bytes_ += loss.bytes() + Loss::kFixedBytes;
-        if (source.fits_conflict_log()) source.moved_.push_back(std::move(loss));
-      }
+      moved_rows.push_back(row);
       return true;
     } else if (is_of_client) {
       source.keys_.push_back(key);
@@ -68,6 +66,22 @@ Result<ImportSource> ImportSource::open(const BaseView& store, std::optional<Ver
     source.bytes_[bucket_of(name)] += name.size() + value.size();
     return true;
   });
+  if (!read) return std::unexpected(read.error());
+  const RowScan scan = [&](Space space, ByteView from, const Visitor& visit) {
+    if (read) read = store.scan(space, from, visit);
+  };
+  StrandedWrites stranded(state.clock);
+  for (const std::string& row : moved_rows) {
+    Cell cell;
+    scan(Space::kCell, row, [&](ByteView, ByteView value) {
+      cell = decode_cell(value);
+      return false;
+    });
+    for (Loss& loss : stranded.of(row, cell, is_known, scan)) {
+      source.moved_bytes_ += loss.bytes() + Loss::kFixedBytes;
+      if (source.fits_conflict_log()) source.moved_.push_back(std::move(loss));
+    }
+  }
   if (!read) return std::unexpected(read.error());
   for (std::vector<std::string>* keys : {&source.keys_, &source.moved_keys_}) {
     std::ranges::sort(*keys);

@@ -1,22 +1,66 @@
 #include "ap/engine/stranded_writes.h"
 
 #include <algorithm>
-#include <iterator>
+#include <cstdlib>
 
 #include "ap/engine/removal_markers.h"
 #include "ap/replica/books.h"
 #include "ap/replica/expiry_mark.h"
 #include "ap/replica/late_write.h"
 #include "ap/replica/moment.h"
+#include "ap/replica/unstamped_deletes.h"
+#include "ap/wire/packed.h"
 #include "core/util/limits.h"
+#include "crdt/sequence.h"
 #include "datatypes/counter_text.h"
 #include "datatypes/element.h"
 #include "datatypes/expiry.h"
 
 namespace capstan::ap {
+namespace {
 
-std::vector<Loss> stranded_writes(const std::string& row, const Cell& stored, Stamp now,
-                                  const KnownWrite& is_known) {
+// The end of the list that the element, or the one that it hangs from, has extended. Null unless
+// that insert was a late write of the same node as `write`.
+std::optional<sequence::End> late_end_of(ByteView row, const Dot& write,
+                                         const StrandedWrites::KnownWrite& is_known) {
+  const auto steps = sequence::detail::steps_of(row.substr(collection_prefix(row).size()));
+  if (steps.empty()) return std::nullopt;
+  const std::int64_t counter = steps.front().counter;
+  Reader writer(steps.front().writer);
+  const Dot insert{read_actor(writer), {static_cast<std::uint64_t>(std::abs(counter))}};
+  if (!writer.done() || insert.actor.node != write.actor.node || write < insert ||
+      is_known(insert, false)) {
+    return std::nullopt;
+  }
+  return counter < 0 ? sequence::End::kHead : sequence::End::kTail;
+}
+
+}  // namespace
+
+// Positions mean nothing to the new owner of a list, so only a push can be repeated there.
+bool StrandedWrites::edits_older_list(const std::string& row, const Dot& write,
+                                      const KnownWrite& is_known, const RowScan& scan) {
+  if (!scan || !is_element(row) || collection_of(row).type != DataType::kList) return false;
+  const std::optional<sequence::End> end = late_end_of(row, write, is_known);
+  if (!end) return true;
+  if (list_ != collection_prefix(row)) {
+    list_ = collection_prefix(row);
+    first_older_ = last_older_ = "";
+    scan(Space::kCell, list_, [&](ByteView name, ByteView bytes) {
+      if (!name.starts_with(list_)) return false;
+      if (is_tombstone(bytes) || late_end_of(name, decode_cell(bytes).tag.dot, is_known))
+        return true;
+      last_older_ = name;
+      if (first_older_.empty()) first_older_ = name;
+      return true;
+    });
+  }
+  return !last_older_.empty() &&
+         (end == sequence::End::kHead ? first_older_ < row : row < last_older_);
+}
+
+std::vector<Loss> StrandedWrites::of(const std::string& row, const Cell& stored,
+                                     const KnownWrite& is_known, const RowScan& scan) {
   using enum LateWrite::Kind;
   std::vector<Loss> out;
   const std::string key = key_of_row(row);
@@ -27,25 +71,31 @@ std::vector<Loss> stranded_writes(const std::string& row, const Cell& stored, St
         Verdict::kConflict) {
       return false;
     }
-    const ByteView cause = kind >= kIncrement ? kMisroutedIncrement : kMisroutedWrite;
+    const ByteView cause = kind >= kIncrement                               ? kMisroutedIncrement
+                           : edits_older_list(row, tag.dot, is_known, scan) ? kListEdit
+                                                                            : kMisroutedWrite;
     out.push_back(
         {row, {tag, kind == kDelete, value}, {{tag.stamp, {}}, false, std::string(cause)}});
     return true;
   };
   const Cell cell = without_marks(stored);
-  if (!cell.live() && !stored.marked && !is_expiry(row) && cell.tag.stamp.value % 2 == 0) {
-    // An expiry leaves a mark or an odd timestamp. A client's delete is the last write of its cell.
+  // An expiry leaves a mark or an odd timestamp.
+  if (!stored.marked && !is_expiry(row) && cell.tag.stamp.value % 2 == 0) {
     Dot last;
-    cell.each_dot([&](const Dot& dot) {
-      if (!is_known(dot, false)) last = std::max(last, dot);
-    });
-    if (last) add(kDelete, {last == cell.tag.dot ? cell.tag.stamp : now, last}, "");
+    if (!cell.live()) {
+      cell.each_dot([&](const Dot& dot) {
+        if (!is_known(dot, false)) last = std::max(last, dot);
+      });
+    } else if (scan && !content_of(cell)) {  // an increment has followed the delete
+      last = cell.deletes ? cell.tag.dot : delete_before_restart(scan, row);
+    }
+    if (last) add(kDelete, {last == cell.tag.dot ? cell.tag.stamp : now_, last}, "");
   }
   if (content_of(cell)) add(kValue, cell.tag, cell.value);
   for (const CounterSlot& slot : cell.counter.slots()) {
     const bool has_sum = slot.value() != 0;
     if (slot.live() &&
-        add(has_sum ? kIncrement : kPresence, {now, slot.dot()},
+        add(has_sum ? kIncrement : kPresence, {now_, slot.dot()},
             data::counter_text("0", slot.value(), slot.kind)) &&
         has_sum && is_known({slot.actor, slot.begun}, true)) {
       out.back().loser.tag.stamp = {};
@@ -57,7 +107,7 @@ std::vector<Loss> stranded_writes(const std::string& row, const Cell& stored, St
     // A deleted key that is still being removed has a deadline in the past.
     const Moment expiry = decode_moment(*one.value);
     if (expiry.state == Moment::State::kSealed) continue;  // no client has written it
-    add(kValue, {now, one.dot}, expiry.ms < kNever ? std::to_string(expiry.ms) : "");
+    add(kValue, {now_, one.dot}, expiry.ms < kNever ? std::to_string(expiry.ms) : "");
   }
   return out;
 }
@@ -89,10 +139,13 @@ std::vector<Loss> EndedStoreReader::next(const Table& table) {
 }
 
 void EndedStoreReader::read_cell(const Table& table, const std::string& row, const Cell& cell,
-                                 std::vector<Loss>& out) const {
+                                 std::vector<Loss>& out) {
   const auto is_known = [this](const Dot& dot, bool = false) { return options_.known.covers(dot); };
   if (options_.has_late_writes) {
-    std::ranges::move(stranded_writes(row, cell, options_.now, is_known), std::back_inserter(out));
+    for (Loss& loss : stranded_.of(row, cell, is_known, scan_of(table))) {
+      late_bytes_ += loss.bytes() + Loss::kFixedBytes;
+      if (!omits_late_writes()) out.push_back(std::move(loss));
+    }
   }
   if (!options_.has_markers || !cell.counter.live()) return;
   const std::vector<Dot> removals = defeating_removals(table, row);

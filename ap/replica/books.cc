@@ -210,7 +210,9 @@ void Books::for_each_superseded(const std::function<void(const Dot&)>& visit) co
   });
 }
 void Books::for_each_collected(const std::function<void(const Dot&)>& visit) const {
-  for (const auto& [key, tag] : deletes_.own()) visit(tag.dot);
+  for (const auto& [key, tag] : deletes_.own()) {
+    if (tag.stamp != CollectedDeletes::kUnstamped) visit(tag.dot);
+  }
   old_deletes_.dots().for_each(visit);
 }
 void Books::for_each_merged(const std::function<void(const Dot&)>& visit) const {

@@ -5,6 +5,7 @@
 
 #include "ap/replica/expiry_mark.h"
 #include "ap/replica/moment.h"
+#include "ap/replica/unstamped_deletes.h"
 #include "ap/replica/user_rows.h"
 #include "ap/wire/mutants.h"
 #include "core/util/check.h"
@@ -114,6 +115,7 @@ void CellStore::store(Bucket bucket, const std::string& key, Cell&& cell,
   if (cell.live()) {
     cell.create = was_live ? old->create : revision_;
     cell.version = was_live ? old->version + 1 : 1;
+    if (old && !was_live) note_restarted_counter(books_, key, *old, cell);
   } else {
     cell.create = {};
     cell.version = 0;
@@ -327,6 +329,7 @@ Stamp CellStore::collect_cell(Bucket bucket, const Dot& dot, const std::string& 
     if (!one.value) books_.merged(one.dot);
     return !one.value;
   });
+  if (rest.siblings.empty() && !cell->siblings.empty()) note_collected_marker(books_, key, dot);
   if (rest.empty()) {
     erase(bucket, key, *cell);
   } else {

@@ -87,7 +87,7 @@ std::optional<Dot> CollectedDeletes::add(const std::string& key, const LwwTag& t
   own_.erase(at);
   table_.erase(Space::kMeta, collected_key(oldest));
   CAPSTAN_ASSERT(own_.size() <= order_.size());
-  return evicted;
+  return stamp == kUnstamped ? std::nullopt : std::optional(evicted);
 }
 
 std::optional<LwwTag> CollectedDeletes::remove(const std::string& key) {
@@ -116,6 +116,16 @@ DeletedKeys CollectedDeletes::list(std::size_t capacity) const {
   DeletedKeys all = reported_;
   all.add(entries, capacity);
   return all;
+}
+
+Dot CollectedDeletes::dot_of(const RowScan& scan, const std::string& key) {
+  const std::string wanted = collected_key(key);
+  Dot dot;
+  scan(Space::kMeta, wanted, [&](ByteView name, ByteView value) {
+    if (name == wanted) dot = decode_collected(value).dot;
+    return false;
+  });
+  return dot;
 }
 
 Result<DeletedKeys> CollectedDeletes::list_of(const BaseView& base) {

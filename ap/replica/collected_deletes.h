@@ -7,6 +7,7 @@
 
 #include <cstddef>
 #include <deque>
+#include <functional>
 #include <map>
 #include <optional>
 #include <string>
@@ -19,8 +20,19 @@
 
 namespace capstan::ap {
 
+// Visits the rows of a running or a stopped store in order.
+using RowScan = std::function<void(Space, ByteView from, const Visitor&)>;
+inline RowScan scan_of(const Table& table) {
+  return [&table](Space space, ByteView from, const Visitor& visit) {
+    table.scan(space, from, {}, visit);
+  };
+}
+
 class CollectedDeletes {
  public:
+  // The timestamp of the entries of ap/replica/unstamped_deletes.h. Every write is later.
+  static constexpr Stamp kUnstamped{1};
+
   explicit CollectedDeletes(Table& table) : table_(table) {}
 
   void load();
@@ -39,6 +51,8 @@ class CollectedDeletes {
   DeletedKeys list(std::size_t capacity) const;
   const std::map<std::string, LwwTag>& own() const { return own_; }
 
+  // The delete of `key` that this replica has collected, or a null dot.
+  static Dot dot_of(const RowScan& scan, const std::string& key);
   // The list of a checkpoint, and the sorted rows that give a list to a new store.
   static Result<DeletedKeys> list_of(const BaseView& base);
   static std::vector<Change> rows_of(const DeletedKeys& list);

@@ -27,6 +27,7 @@ struct LateWrite {
   // delete that can concern the key. It is zero if there is neither.
   Stamp stamp = {}, rival = {};
   bool is_partly_applied = false;  // the cluster may have counted an unknown part of the slot
+  bool may_be_removed = false;     // concurrently, in a remove-wins set
 };
 
 enum class Verdict : std::uint8_t { kMerge, kSuperseded, kConflict };
@@ -34,7 +35,7 @@ enum class Verdict : std::uint8_t { kMerge, kSuperseded, kConflict };
 constexpr Verdict verdict_on(const LateWrite& write) {
   using enum LateWrite::Kind;
   if (write.is_known || (write.has_expired && write.kind != kDelete)) return Verdict::kSuperseded;
-  if (write.key_has_moved) return Verdict::kConflict;
+  if (write.key_has_moved || write.may_be_removed) return Verdict::kConflict;
   if (write.kind == kPresence) return Verdict::kMerge;
   const bool loses = write.kind == kIncrement
                          ? write.is_partly_applied

@@ -7,6 +7,7 @@
 #include "ap/replica/late_write.h"
 #include "ap/replica/log_record.h"
 #include "ap/replica/moment.h"
+#include "ap/replica/unstamped_deletes.h"
 #include "ap/replica/user_rows.h"
 #include "ap/wire/mutants.h"
 #include "datatypes/counter_text.h"
@@ -309,14 +310,20 @@ void Rebuild::restore_slot(const std::string& key, const CounterSlot& slot, bool
   const bool collected =
       !same && causal_.context(bucket_of(key)).covers(Dot{slot.actor, slot.begun});
   const bool is_exact = !collected && slot.actor.node == causal_.node();
+  // A salvaged write has no causal context.
+  const bool may_be_removed =
+      !now.live() && may_have_missed_removal(key, cells_.table(), cells_.books(), {}, true);
   using enum LateWrite::Kind;
   const Verdict verdict =
       verdict_on({.kind = rest != 0 ? kIncrement : kPresence,
                   .is_known = !missing.live() || (known != nullptr && known->begun > slot.begun),
                   .has_expired = expired,
-                  .is_partly_applied = !is_exact});
+                  .is_partly_applied = !is_exact,
+                  .may_be_removed = may_be_removed});
   if (verdict == Verdict::kSuperseded) return;
-  if (verdict == Verdict::kConflict) {
+  if (may_be_removed) {
+    cells_.books().addition_lost(key, slot.dot(), {Hlc::at(causal_.time().earliest), {}});
+  } else if (verdict == Verdict::kConflict) {
     cells_.books().increment_lost(key, slot.dot(), data::counter_text("0", rest, slot.kind), now);
   } else if (is_exact && !mutants::restored_slot_renamed) {
     writer_.restore_slot(key, slot);

@@ -142,7 +142,7 @@ KeyDots RemoteApplier::find_collected(const std::vector<SyncSlice>& parts,
         }
       });
       const Counter* other = theirs == nullptr ? nullptr : &theirs->counter;
-      StaleWrites::find_slots(key, cell->counter, other, seen, out);
+      stale_.find_local_slots(key, cell->counter, other, seen, last, *progress.deleted, out);
     }
   }
   return out;

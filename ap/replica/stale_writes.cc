@@ -4,8 +4,10 @@
 #include <utility>
 
 #include "ap/replica/late_write.h"
+#include "ap/replica/unstamped_deletes.h"
 #include "ap/wire/mutants.h"
 #include "datatypes/counter_text.h"
+#include "datatypes/data_removals.h"
 
 namespace capstan::ap {
 namespace {
@@ -38,7 +40,42 @@ bool StaleWrites::is_stale(const std::string& key, const Cell& local,
          undoes_delete(local.tag, theirs.until(key, was_stable));
 }
 
-void StaleWrites::find_incoming(const SyncSlice& slice, KeyDots& out) const {
+// Whether only writes that the cluster has not waited for keep the element in its set.
+bool StaleWrites::is_late_addition(const std::string& key, const Counter& counter,
+                                   const Counter* other, const BucketContext& theirs,
+                                   const SyncSlice& slice) const {
+  if (!counter.live() || (other != nullptr && other->live()) || !data::added_element(key)) {
+    return false;
+  }
+  bool found = false;
+  for (const CounterSlot& slot : counter.slots()) {
+    const Dot dot = slot.dot();
+    if (!slot.live() || theirs.covers(dot)) continue;
+    found = stability_.is_retired(dot.actor) && !slice.trimmed.covers(dot) &&
+            !stability_.trimmed().covers(dot);
+    if (!found) break;
+  }
+  return found;
+}
+
+bool StaleWrites::queue_if_removed(const std::string& key, bool may_be_removed) {
+  const Verdict verdict =
+      verdict_on({.kind = LateWrite::Kind::kPresence, .may_be_removed = may_be_removed});
+  if (verdict == Verdict::kConflict) removed_additions_.push_back(key);
+  return verdict == Verdict::kConflict;
+}
+
+void StaleWrites::find_local_slots(const std::string& key, const Counter& counter,
+                                   const Counter* other, const BucketContext& theirs,
+                                   const SyncSlice& slice, const DeletedKeys& deleted,
+                                   KeyDots& out) {
+  if (!is_late_addition(key, counter, other, theirs, slice) ||
+      !queue_if_removed(key, may_have_missed_removal(key, deleted))) {
+    find_slots(key, counter, other, theirs, out);
+  }
+}
+
+void StaleWrites::find_incoming(const SyncSlice& slice, KeyDots& out) {
   if (mutants::outlived_return) return;
   const bool sender_saw_deletes =
       slice.vector.covers(stability_.trimmed()) && !mutants::surviving_write_discarded;
@@ -49,8 +86,15 @@ void StaleWrites::find_incoming(const SyncSlice& slice, KeyDots& out) const {
                         undoes_delete(write, stability_.forgotten()) && !seen.covers(state.dot);
     const bool continues = std::ranges::any_of(
         state.counter.slots(), [&](const CounterSlot& slot) { return is_partly_seen(slot, seen); });
-    if (!is_old && !continues) continue;
+    const bool adds = !sender_saw_deletes && data::added_element(state.key);
+    if (!is_old && !continues && !adds) continue;
     const std::optional<Cell> cell = cells_.load(state.key);
+    const Counter* local = cell ? &cell->counter : nullptr;
+    if (adds && is_late_addition(state.key, state.counter, local, seen, slice) &&
+        queue_if_removed(state.key, may_have_missed_removal(state.key, cells_.table(),
+                                                            cells_.books(), slice.vector, false))) {
+      continue;
+    }
     // Only the first part of a sync may carry the sender's horizon, which then becomes the own one.
     const bool was_stable =
         (slice.trimmed.covers(state.dot) || stability_.trimmed().covers(state.dot)) &&
@@ -60,7 +104,7 @@ void StaleWrites::find_incoming(const SyncSlice& slice, KeyDots& out) const {
         undoes_delete(write, cells_.books().deletes().until(state.key, listed_only))) {
       out.emplace_back(state.key, state.dot);
     }
-    find_slots(state.key, state.counter, cell ? &cell->counter : nullptr, seen, out);
+    find_slots(state.key, state.counter, local, seen, out);
   }
 }
 
@@ -105,6 +149,11 @@ void StaleWrites::discard_slots(const std::string& key, Counter& counter, const 
 
 void StaleWrites::write_deletes() {
   std::size_t count = 0;
+  for (const std::string& key : std::exchange(removed_additions_, {})) {
+    if (!cells_.load(key).value_or(Cell()).live()) continue;
+    writer_.discard_additions(key, causal_.next_dot());
+    ++count;
+  }
   for (const auto& [key, slot] : std::exchange(deletes_, {})) {
     const std::optional<Cell> cell = cells_.load(key);
     if (!slot.actor.node) {

@@ -18,6 +18,9 @@
 //
 // The same applies to an actor's counter slot that others have partly seen, reset and collected,
 // because the amount that they reset is unknown. A slot without a sum, as in a set, stays present.
+//
+// An addition to a remove-wins set is merged and then discarded if it may have missed a removal
+// (ap/replica/unstamped_deletes.h).
 #pragma once
 
 #include <string>
@@ -43,10 +46,11 @@ class StaleWrites {
   // Whether the local register is stale. The other side has not seen it, and has none for the key.
   bool is_stale(const std::string& key, const Cell& local, const DeletedKeys& theirs) const;
   // These append the stale writes to `out`.
-  void find_incoming(const SyncSlice& slice, KeyDots& out) const;
+  void find_incoming(const SyncSlice& slice, KeyDots& out);
   // The other side has seen `theirs` and holds `other`, which can be null.
-  static void find_slots(const std::string& key, const Counter& counter, const Counter* other,
-                         const BucketContext& theirs, KeyDots& out);
+  void find_local_slots(const std::string& key, const Counter& counter, const Counter* other,
+                        const BucketContext& theirs, const SyncSlice& slice,
+                        const DeletedKeys& deleted, KeyDots& out);
 
   // These record the loss and queue a delete. The second removes the slots that `drops` names.
   void discard_register(const std::string& key, const LwwTag& tag, const std::string& value);
@@ -54,6 +58,11 @@ class StaleWrites {
   void write_deletes();
 
  private:
+  static void find_slots(const std::string& key, const Counter& counter, const Counter* other,
+                         const BucketContext& theirs, KeyDots& out);
+  bool is_late_addition(const std::string& key, const Counter& counter, const Counter* other,
+                        const BucketContext& theirs, const SyncSlice& slice) const;
+  bool queue_if_removed(const std::string& key, bool may_be_removed);
   bool undoes_delete(const LwwTag& write, Stamp deleted_until) const;
   void log_loss(const std::string& key, const LwwTag& tag, const std::string& value);
 
@@ -65,6 +74,7 @@ class StaleWrites {
   LocalWriter& writer_;
   // A slot without an actor stands for the register.
   std::vector<std::pair<std::string, CounterSlot>> deletes_;
+  std::vector<std::string> removed_additions_;
 };
 
 }  // namespace capstan::ap

@@ -37,6 +37,7 @@ struct Loss {
 inline constexpr ByteView kMisroutedWrite = "(misrouted write)";
 inline constexpr ByteView kMisroutedIncrement = "(misrouted increment)";
 inline constexpr ByteView kPartlyApplied = "(a part of this amount is applied)";
+inline constexpr ByteView kListEdit = "(an edit inside a list that has moved)";
 
 // A batch of entries fits into a peer message and a Raft entry.
 class LossBatch {

@@ -258,7 +258,7 @@ void KeyspaceGroups::let_go() {
             std::to_string(over.epoch.value) +
             " before it learned of its switch to CP mode. It keeps the store; see capstan status");
     set_aside_.insert(ap_group(over.epoch));
-    stores_.set_aside(ap_group(over.epoch), over.archiver.has_value());
+    stores_.set_aside(ap_group(over.epoch), over.reader && !over.reader->omits_late_writes());
     return true;
   });
   std::vector<GroupId> present(set_aside_.begin(), set_aside_.end());

@@ -78,7 +78,9 @@ Result<std::vector<ap::Loss>> read_orphaned_store(const std::string& path, Versi
       bytes += all.emplace_back(std::move(loss)).bytes() + ap::Loss::kFixedBytes;
     }
     if (stop.stop_requested()) return fail(ErrorCode::kTemporary, "the node is stopping");
-    if (bytes > kConflictLogBytesMax) return fail(ErrorCode::kIo, "they exceed the conflict log");
+    if (bytes > kConflictLogBytesMax || reader.omits_late_writes()) {
+      return fail(ErrorCode::kIo, "they exceed the conflict log");
+    }
   }
   return all;
 }

@@ -103,6 +103,8 @@ TEST_CASE("mutants: every broken rule of the replica is caught") {
       {&mutants::horizon_sent_first, [] { return old_copy_pulls_first(ClusterVersion::k3); }},
       {&mutants::deleted_keys_unsent, [] { return late_writes_return(WayBack::kSalvage, 0); }},
       {&mutants::deleted_keys_ignored, [] { return late_writes_return(WayBack::kImport, 7); }},
+      {&mutants::removal_forgotten, [] { return late_addition_meets_removal(WayBack::kImport); }},
+      {&mutants::counter_delete_forgotten, moved_counter_restarts},
       {&mutants::import_skips_writes, import_meets_old_copy},
       {&mutants::member_imported, import_of_current_member},
       {&mutants::future_write_imported, import_from_wrong_clock},

@@ -175,6 +175,12 @@ TEST_CASE("cluster mutants: a switch logs the additions that lose") {
                          [] { return additions_lose_during_switch(""); });
 }
 
+TEST_CASE("cluster mutants: the Raft log keeps a reported orphan") {
+  cp::Mutants::set(static_cast<int>(cp::Mutant::kOrphansDropped));
+  CHECK(excluded_member_stops(false, kSecond) != "");
+  cp::Mutants::set(0);
+}
+
 TEST_CASE("cluster mutants: no read returns an expired orphan") {
   cp::Mutants::set(static_cast<int>(cp::Mutant::kExpiredOrphanRead));
   CHECK(expired_orphan_is_merged(false) != "");

@@ -1,6 +1,5 @@
 // The conflict log outlives members, disks and mode switches. Each scenario returns its violation,
-// or
-// "".
+// or "".
 #pragma once
 
 #include <doctest/doctest.h>

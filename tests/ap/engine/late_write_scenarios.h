@@ -42,6 +42,21 @@ class FormerStore {
     return all;
   }
 
+  // The entries of the conflict log that an import adds if all keys have moved.
+  std::vector<Loss> stranded(EngineWorld& world, std::size_t to) const {
+    const Reply state = world.get(to, ImportRequest{});
+    Reader held(std::get<ImportResult>(state.body).held);
+    std::string bytes;
+    const auto keep = [&](const ImportRequest& request) {
+      bytes += request.bytes;
+      return true;
+    };
+    const auto has_moved = [](const std::string&) { return true; };
+    REQUIRE(
+        ImportSource::open(*view_, read_vector(held), has_moved)->each_conflict_request(1, keep));
+    return unpack_losses(bytes).value_or(std::vector<Loss>());
+  }
+
   // Returns the reason of the first refusal.
   Reason import(EngineWorld& world, std::size_t to,
                 std::size_t slice_bytes = kSyncSliceBytes) const {
@@ -85,6 +100,40 @@ inline void bring_back(EngineWorld& world, WayBack way, const FormerStore& store
     world.start(0);
   }
   world.run(5 * kSecondTicks);
+}
+
+inline std::string late_addition_meets_removal(WayBack way) {
+  EngineWorld world(3);
+  redis(world, 0, "rw.add k m");
+  isolate_first(world);
+  redis(world, 0, "rw.add k m n");
+  const FormerStore store(world, 0);
+  const auto copy = world.back_up(0);
+  replace_disk_of(world, 0);
+  redis(world, 1, "rw.rem k m");
+  world.run(5 * kSecondTicks);
+  for (std::size_t node = 0; node < 3; ++node) replace_disk_of(world, node);
+  bring_back(world, way, store, copy);
+  for (std::size_t node = 0; node < 3; ++node) {
+    const std::string members = redis(world, node, "rw.members k");
+    if (members != "n") return "the set has " + members;
+    const Reply log = world.get(node, ConflictsRequest{});
+    if (std::get<ConflictsResult>(log.body).total != 1) return "the addition is not listed once";
+  }
+  return "";
+}
+
+inline std::string moved_counter_restarts() {
+  EngineWorld world(3);
+  redis(world, 0, "incrby k 10");
+  isolate_first(world);
+  redis(world, 0, "del k");
+  redis(world, 0, "incr k");
+  world.crash(0);
+  world.start(0);
+  world.run(kSecondTicks);
+  const std::vector<Loss> log = FormerStore(world, 0).stranded(world, 1);
+  return log.size() == 2 && log[0].loser.deletes ? "" : "the delete is not listed";
 }
 
 inline std::string text_hides_increments() {

@@ -4,6 +4,7 @@
 #include <array>
 #include <string>
 
+#include "ap/engine/stranded_writes.h"
 #include "ap/replica/late_write.h"
 #include "tests/ap/engine/late_write_scenarios.h"
 
@@ -16,11 +17,11 @@ struct LateCase {
   const char* read;
   const char* result;
   LateWrite::Kind kind;
-  bool is_overtaken;  // by a later write to the same register
+  bool is_overtaken;  // by a later write to the same register, or by a removal
   Verdict verdict;
 };
 
-std::array<LateCase, 14> late_cases() {
+std::array<LateCase, 19> late_cases() {
   using enum LateWrite::Kind;
   using enum Verdict;
   return {{
@@ -38,6 +39,11 @@ std::array<LateCase, 14> late_cases() {
       {"incrby k 5", "incrby k 2", "get k", "7", kIncrement, false, kMerge},
       {"sadd k m", "", "sismember k m", "1", kPresence, false, kMerge},
       {"sadd k m", "sadd k m; srem k m", "sismember k m", "1", kPresence, false, kMerge},
+      {"rw.add k m", "", "rw.has k m", "1", kPresence, false, kMerge},
+      {"rw.add k m", "rw.rem k other", "rw.has k m", "1", kPresence, false, kMerge},
+      {"rw.add k m", "rw.rem k m", "rw.has k m", "0", kPresence, true, kConflict},
+      {"rw.add k m", "rw.clear k", "rw.has k m", "0", kPresence, true, kConflict},
+      {"rw.add k m", "rw.rem k m; rw.add k m", "rw.has k m", "1", kPresence, false, kMerge},
   }};
 }
 
@@ -49,7 +55,9 @@ void check_late_case(const LateCase& row, WayBack way, int ttl) {
   CHECK(verdict_on({.kind = row.kind,
                     .has_expired = has_expired,
                     .stamp = {2},
-                    .rival = {row.is_overtaken ? 4U : 0U}}) == verdict);
+                    .rival = {row.is_overtaken ? 4U : 0U},
+                    .may_be_removed =
+                        row.is_overtaken && row.kind == LateWrite::Kind::kPresence}) == verdict);
   EngineWorld world(3);
   world.put(1, "old", "v");
   isolate_first(world);
@@ -87,6 +95,49 @@ TEST_CASE("late writes: every origin gets the same verdict") {
       check_late_case(row, way, 9000);
       if (*row.meanwhile == 0) check_late_case(row, way, 3);
     }
+  }
+}
+
+TEST_CASE("late writes: a removal wins over a repeated addition, on new disks too") {
+  for (const WayBack way : {WayBack::kOldCopy, WayBack::kSalvage, WayBack::kImport}) {
+    CHECK(late_addition_meets_removal(way) == "");
+  }
+}
+
+TEST_CASE("late writes: an addition that has seen the removal stays") {
+  for (const std::string removal : {"rw.rem k m", "rw.clear k"}) {
+    for (const bool is_imported : {false, true}) {
+      EngineWorld world(3);
+      redis(world, 1, removal);
+      world.run(5 * kSecondTicks);
+      isolate_first(world);
+      redis(world, 0, "rw.add k m");
+      const FormerStore store(world, 0);
+      if (is_imported) replace_disk_of(world, 0);
+      redis(world, 1, "set other v; del other");
+      world.crash(0);
+      world.start(0);
+      world.heal();
+      world.run(3 * kSecondTicks);
+      if (is_imported) store.import(world, 1);
+      CHECK(redis(world, 2, "rw.has k m") == "1");
+    }
+  }
+}
+
+TEST_CASE("late writes: the delete before an increment of a moved key is listed") {
+  CHECK(moved_counter_restarts() == "");
+}
+
+TEST_CASE("late writes: a store whose writes exceed the log does not count as listed") {
+  EngineWorld world(3);
+  for (int i = 0; i < 10; ++i) world.put(0, std::to_string(i), std::string(10'000, 'v'));
+  for (const std::size_t room : {3U, 10U}) {
+    EndedStoreReader reader({.known = {}, .late_bytes_max = room * 10'500});
+    std::size_t count = 0;
+    while (!reader.is_done()) count += reader.next(world.engine(0).rows()).size();
+    CHECK(count == room);
+    CHECK(reader.omits_late_writes() == (room < 10));
   }
 }
 
