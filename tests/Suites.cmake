@@ -206,8 +206,13 @@ capstan_script(monitoring/prometheus 5 COMMAND sh ${root}/tests/monitoring/check
   ${release_build}/prometheus/usr/bin/promtool)
 capstan_script(soak/cp 45 EXIT_CODE COMMAND $<TARGET_FILE:soak> --seconds=40)
 capstan_script(soak/ap 25 EXIT_CODE COMMAND $<TARGET_FILE:soak> --mode=ap --seconds=20)
-foreach(page tutorial how-to keyspaces levels)
+foreach(page tutorial how-to keyspaces levels backup consistency etcd experiments http-api install
+    lifecycle migration operations redis)
   capstan_script(pages/${page} 15
+    COMMAND node ${root}/tests/pages/check.mjs ${program} ${root}/docs/${page}.md)
+endforeach()
+foreach(page choosing search)  # each runs a full counterexample search
+  capstan_suite(pages/${page} LABELS long SECONDS 120
     COMMAND node ${root}/tests/pages/check.mjs ${program} ${root}/docs/${page}.md)
 endforeach()
 capstan_script(pages/exercise 60 REALTIME 2 COMMAND sh ${root}/lab/exercise.sh ${program} check

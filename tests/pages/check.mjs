@@ -9,6 +9,8 @@
 // Numbers, times, ids and who leads are free; … is anything. An id of the page stands for what was seen in
 // its place, also in later lines. Nodes take a moment to notice a cut, so a line is typed again until its
 // answer fits. Other blocks whose first line is "# /FILE" are files that every machine has.
+// "# NAME.toml" and "-- NAME.lua" name files in its working directory. A page ends at its first failure.
+// `capstan compare` must use simulated time. It runs once, and only the suite's timeout limits it.
 //
 // A machine is a directory and an address: /etc is etc in that, and 10.0.0.1 one of loopback's, as 127.0.0.1 is. What else it
 // needs is in tests/pages/machine.
@@ -16,8 +18,11 @@ import { spawn } from 'node:child_process';
 import { existsSync, mkdirSync, mkdtempSync, readFileSync, realpathSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
 
-const kPatience = 20_000;
+const kPatience = 60_000;
+const kRetryDelay = 200;
+const isSimulation = (line) => line.includes('capstan compare ');
 const network = `127.${1 + (process.pid % 250)}.0.`;
 const here = import.meta.dirname ?? dirname(new URL(import.meta.url).pathname);
 
@@ -37,7 +42,7 @@ class Talker {
   async type(line) {
     this.said = '';
     this.child.stdin.write(`${line}\n${this.over}\n`);
-    const until = Date.now() + 60_000;
+    const until = isSimulation(line) ? Infinity : Date.now() + 60_000;
     let found;
     while (!(found = this.said.match(this.answer)) && !this.ended && Date.now() < until) {
       await new Promise((wake) => { this.wake = wake; setTimeout(wake, 1000); });
@@ -102,9 +107,10 @@ class Page {
     for (const tool of ['chown', 'journalctl', 'scp', 'sudo', 'systemctl']) {
       symlinkSync(join(here, 'machine'), join(home, 'bin', tool));
     }
+    symlinkSync('/usr/bin/redis-check-rdb', join(home, 'bin/redis-server')); // Debian ships one program for both
     for (const [path, text] of this.files) {
-      mkdirSync(dirname(home + path), { recursive: true });
-      writeFileSync(home + path, this.here(text));
+      mkdirSync(dirname(join(home, path)), { recursive: true });
+      writeFileSync(join(home, path), this.here(text));
     }
     const path = `${home}/bin:${process.env.PATH}`;
     const env = { ...this.environment, HOME: home, TMPDIR: home, PATH: path };
@@ -117,10 +123,11 @@ class Page {
     const [, name] = prompt.match(/^(\w*)\$$/) ?? [];
     if (name === undefined) return this.demo.type(line);
     const shell = this.shell(name);
-    if (!line.endsWith(' demo')) return shell.type(`{ ${line}`);
+    const [demo] = line.match(/ demo(?: --\S+)*$/) ?? [];
+    if (!demo) return shell.type(`{ ${line}`);
     if (!this.demo || this.demo.ended) {
       const env = { ...this.environment, TMPDIR: this.root };
-      const run = ['-c', 'exec "$0" demo --keep-going 2>&1', this.program];
+      const run = ['-c', `exec "$0"${demo} --keep-going 2>&1`, this.program];
       this.demo = new Talker('sh', run, { env }, 'version', /^capstan \d+\.\d+\.\d+\n/m);
     }
     return this.demo.type('');
@@ -132,7 +139,8 @@ class Page {
     do {
       said = await this.answer(prompt, this.here(line));
       found = said.match(shape(wanted));
-    } while (!found && Date.now() < until);
+      if (!found) await sleep(kRetryDelay);
+    } while (!found && !isSimulation(line) && Date.now() < until);
     if (found) {
       this.passed += 1;
       (wanted.match(new RegExp(kId, 'g')) ?? []).forEach((id, i) => this.ids.set(id, found[i + 1]));
@@ -149,7 +157,7 @@ class Page {
 
   async check() {
     const blocks = [...readFileSync(this.path, 'utf8').matchAll(/^```(\w+)\n([^]*?)^```$/gm)];
-    this.files = blocks.map(([, , text]) => text.match(/^# (\/\S+)\n/)).filter(Boolean)
+    this.files = blocks.map(([, , text]) => text.match(/^(?:#|--) (\/\S+|\w+\.(?:lua|toml))\n/)).filter(Boolean)
       .map((first) => [first[1], first.input]);
     const unit = readFileSync(join(here, '../../deploy/capstan.service'), 'utf8');
     this.files.push(['/usr/lib/systemd/system/capstan.service', unit]);
@@ -160,6 +168,7 @@ class Page {
       if (kind !== 'console') continue;
       for (const [, prompt, line, wanted] of text.matchAll(steps)) {
         await this.step(prompt, line.trimEnd().replaceAll('\n> ', '\n'), wanted.trimEnd());
+        if (this.failed > 0) return;
       }
     }
   }
