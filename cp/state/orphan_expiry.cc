@@ -79,6 +79,10 @@ Orphan OrphanExpiry::shown(Orphan orphan) {
   return expiry_row_orphan(orphan.member, key_of_row(orphan.name), expiry->deadline);
 }
 
+bool OrphanExpiry::is_discardable(const Orphan& orphan) {
+  return reported_expiry(orphan) && !stays_listed_if_skipped(orphan);
+}
+
 bool OrphanExpiry::changed_since(const std::string& key, Revision revision) const {
   const MvccData store(mvcc_, leases_);
   if (store.last_change(key) > std::max(revision, mvcc_.facts().compacted)) return true;

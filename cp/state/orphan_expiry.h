@@ -42,6 +42,8 @@ class OrphanExpiry {
                           bool replaces, bool stays_listed = false);
   // Presents such an orphan as a write to the key's expiry row. Other orphans are unchanged.
   static Orphan shown(Orphan orphan);
+  // Whether it is a TTL that a merge discards if its key has been written since the switch.
+  static bool is_discardable(const Orphan& orphan);
 
   // A deletion that has been compacted does not count as a change.
   bool changed_since(const std::string& key, Revision revision) const;

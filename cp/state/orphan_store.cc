@@ -355,4 +355,33 @@ std::optional<Refusal> OrphanStore::unresolved(const KeyspaceRule& rule) const {
                      "\" has not finished on every node. Nothing changed; try again shortly."};
 }
 
+std::optional<Refusal> OrphanStore::inner_refusal(const KeyspaceRules& rules,
+                                                  const KeyspaceRequest& change) const {
+  using enum KeyspaceRequest::Action;
+  const std::string& prefix = change.rule.prefix;
+  const KeyspaceRule* inner = rules.find(prefix);
+  // A report tells evicted rows from deleted ones by the keyspace that they have moved to.
+  const bool hides_move = change.action == kDrop && inner != nullptr && inner->mode == Mode::kCp &&
+                          bool(inner->proof.from);
+  const bool rewrites_keys =
+      (change.action == kCreate || change.action == kSwitch) && change.rule.mode == Mode::kAp;
+  for (const KeyspaceRule& outer : rules.all()) {
+    if (outer.prefix == prefix || !prefix.starts_with(outer.prefix)) continue;
+    if (hides_move && !outer.without.empty()) return report_missing(outer);
+    if (!rewrites_keys || count(outer) == 0) continue;
+    bool loses_ttl = false;
+    each_orphan(outer, [&](ByteView name, ByteView row) {
+      if (is_manual(name)) return false;
+      Reader in(row.substr(1));
+      Orphan orphan;
+      orphan_fields(Fields(in), orphan);
+      loses_ttl =
+          OrphanExpiry::is_discardable(orphan) && key_of_row(orphan.name).starts_with(prefix);
+      return !loses_ttl;
+    });
+    if (loses_ttl) return orphans_remain(outer);
+  }
+  return std::nullopt;
+}
+
 }  // namespace capstan::cp

@@ -70,6 +70,10 @@ class OrphanStore {
   void erase_if_resolved(const KeyspaceRule& rule);
   // Why the keyspace may not yet switch again or be dropped.
   std::optional<Refusal> unresolved(const KeyspaceRule& rule) const;
+  // Why the orphans of an enclosing keyspace forbid the change. The node that admits the request
+  // checks this, because the log must apply a change as every release does.
+  std::optional<Refusal> inner_refusal(const KeyspaceRules& rules,
+                                       const KeyspaceRequest& change) const;
 
  private:
   struct Counters {

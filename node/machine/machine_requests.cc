@@ -283,6 +283,13 @@ Sequencing Machine::dispatch(Call& call, const KeyspaceRule& rule, Request&& req
   if (const auto* asked = std::get_if<KeyspaceRequest>(&request.body)) {
     answer = with_keyspace_details(*asked, std::move(answer));
     if (raft == nullptr) return answer_here(succeeded(KeyspacesResult{rules().all()}));
+    const bool can_check = !raft->is_applying() || asked->action == KeyspaceRequest::Action::kDrop;
+    // The log refuses a caller without the permission.
+    if (is_write(request.body) && can_check && !mutants::inner_change_unguarded &&
+        !access_->denied(request.caller, request.body)) {
+      const auto why = raft->keyspaces().orphans().inner_refusal(rules(), *asked);
+      if (why) return answer_here(refused(*why));
+    }
   }
   if (rule.mode == Mode::kCp || (raft != nullptr && is_about_log(request.body, *raft))) {
     if (keyspaces_ && keyspaces_->has_taken(request.request_id) && is_write(request.body)) {

@@ -1,8 +1,10 @@
 #include "node/machine/orphan_report.h"
 
+#include <algorithm>
 #include <cstddef>
 #include <optional>
 #include <utility>
+#include <vector>
 
 #include "ap/engine/left_out.h"
 #include "ap/engine/left_out_expiry.h"
@@ -16,6 +18,25 @@
 #include "node/machine/mutants.h"
 
 namespace capstan::node {
+namespace {
+
+// The prefixes of the keyspaces that lay inside `rule` when it switched.
+std::vector<std::string> inner_prefixes_at_switch(const cp::Keyspaces& log,
+                                                  const KeyspaceRule& rule) {
+  std::vector<std::string> prefixes;
+  const auto is_older = [&](const KeyspaceRule& inner) { return inner.epoch < rule.epoch; };
+  for (const KeyspaceRule& inner : log.rules().all()) {
+    if (inner.prefix == rule.prefix || !inner.prefix.starts_with(rule.prefix)) continue;
+    const KeyspaceRequest history{.action = KeyspaceRequest::Action::kCertificates,
+                                  .rule = {.prefix = inner.prefix}};
+    if (is_older(inner) || std::ranges::any_of(log.answer(history).rules, is_older)) {
+      prefixes.push_back(inner.prefix);
+    }
+  }
+  return prefixes;
+}
+
+}  // namespace
 
 // One step of the report.
 class OrphanReport::Batch {
@@ -228,10 +249,21 @@ KeyspaceStep OrphanReport::next(const cp::Keyspaces& log, const KeyspaceRule& ru
     return outlives && slot.actor.node != disk && !cut.of(slot.actor) && slot.value() != 0 &&
            !mutants::foreign_increment_reported;
   };
+  // The store has deleted these rows itself, or was about to. Their keys live on elsewhere.
+  const std::vector<std::string> inner = inner_prefixes_at_switch(log, rule);
+  const auto is_evicted = [&](ByteView name, ByteView bytes) {
+    const auto owns = [&](const std::string& prefix) {
+      return key_of_row(name).starts_with(prefix);
+    };
+    return std::ranges::any_of(inner, owns) && !mutants::eviction_reported &&
+           (ap::is_tombstone(bytes) || !ap::is_beyond(ap::decode_cell(bytes), cut));
+  };
   const auto visit = [&](ByteView name, ByteView bytes) {
     if (!batch.has_room(2 * name.size() + bytes.size())) {
       next_ = name;
       step.last = false;
+    } else if (is_evicted(name, bytes)) {
+      return true;
     } else if (second_pass_) {
       batch.add_expiry_row(std::string(name), ap::decode_cell(bytes));
     } else if (!is_expiry(name)) {

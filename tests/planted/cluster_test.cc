@@ -26,7 +26,9 @@
 namespace capstan::sim {
 namespace {
 
-void check_scenario_catches(bool& mutant, const std::function<std::string()>& scenario) {
+void check_scenario_catches(bool& mutant, const std::function<std::string()>& scenario,
+                            int line = __builtin_LINE()) {
+  CAPTURE(line);
   CHECK(scenario() == "");
   mutant = true;
   CHECK(scenario() != "");
@@ -259,10 +261,20 @@ TEST_CASE("cluster mutants: an orphan is not also a misrouted write") {
 }
 
 TEST_CASE("cluster mutants: a switch preserves orphaned TTLs and request IDs") {
-  check_scenario_catches(node::mutants::orphan_ttl_unlisted, orphaned_persist_meets_inner_keyspace);
+  check_scenario_catches(node::mutants::orphan_ttl_unlisted,
+                         [] { return orphaned_persist_meets_inner_keyspace(false); });
   check_scenario_catches(node::mutants::cutover_before_orphan_ttl, orphan_is_merged_at_cutover);
   check_scenario_catches(node::mutants::request_ids_move_late,
                          [] { return retries_cross_switch(Mode::kCp, "k/"); });
+}
+
+TEST_CASE("cluster mutants: orphans do no harm to an inner keyspace") {
+  check_scenario_catches(node::mutants::eviction_reported,
+                         [] { return excluded_member_has_evicted_rows(false); });
+  check_scenario_catches(node::mutants::inner_change_unguarded,
+                         [] { return excluded_member_has_evicted_rows(true); });
+  check_scenario_catches(node::mutants::inner_change_unguarded,
+                         [] { return orphaned_persist_meets_inner_keyspace(true); });
 }
 
 TEST_CASE("cluster mutants: the loss of the only copy raises the alarm") {

@@ -74,8 +74,12 @@ struct LoneWitness : QuietCluster {
 inline std::string conflicts_outlive_disks(Mode mode) {
   LoneWitness world(mode);
   const auto expected = world.listed(2);
-  world.holds_entries = false;
-  for (int i = 0; i < 300 && world.listed(0).empty(); ++i) world.cluster.wait(10 * kMillisecond);
+  // An idle store would take a checkpoint directly after the copy.
+  for (int i = 0; i < 300 && world.listed(0).empty(); ++i) {
+    REQUIRE(world.insist(0, PutRequest{.key = "k/busy", .value = "v"}));
+    world.cluster.wait(10 * kMillisecond);
+    world.holds_entries = i < 20;
+  }
   world.holds_entries = true;
   world.cluster.wait(50 * kMillisecond);
   world.cluster.node(0).crash(true);

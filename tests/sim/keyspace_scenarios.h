@@ -427,9 +427,12 @@ inline std::string expired_orphan_is_merged(bool serializable) {
 }
 
 // An excluded member removes a TTL. Before the merge, the key passes through an inner AP keyspace.
-inline std::string orphaned_persist_meets_inner_keyspace() {
+inline std::string orphaned_persist_meets_inner_keyspace(bool at_version_2) {
   using enum KeyspaceRequest::Action;
-  QuietCluster world(Mode::kCp);
+  Options options;
+  options.upgrade = at_version_2;
+  options.old_version = ClusterVersion::k2;
+  QuietCluster world(Mode::kCp, 3, options);
   REQUIRE(world.insist(0, QuietCluster::change(kCreate, "k/", Mode::kAp)));
   REQUIRE(world.reaches_mode(0, "k/", Mode::kAp));
   REQUIRE(world.insist(0, redis_command({"set", "k/inner/a", "v", "px", "900000"})));
@@ -445,6 +448,13 @@ inline std::string orphaned_persist_meets_inner_keyspace() {
   REQUIRE(world.insist(leader, to_cp));
   world.cluster.wait(4 * kSecond);
   world.cluster.net->drop = nullptr;
+  if (at_version_2) {  // the list cannot keep the TTL, so the merge must come first
+    const KeyspaceRequest create = QuietCluster::change(kCreate, "k/inner/", Mode::kAp);
+    const std::optional<Reply> reply = world.cluster.ask(leader, create, 5 * kSecond);
+    if (!reply || reply->outcome != Outcome::kFailed) return "the key moves before the merge";
+    REQUIRE(world.insist(leader, QuietCluster::change(kMergeOrphans, "k/", Mode::kCp)));
+    return world.insist(leader, create) ? "" : "the key cannot move after the merge";
+  }
   for (const auto& [action, mode] : {std::pair{kCreate, Mode::kAp}, {kSwitch, Mode::kCp}}) {
     REQUIRE(world.insist(leader, QuietCluster::change(action, "k/inner/", mode)));
     REQUIRE(world.reaches_mode(leader, "k/inner/", mode));
@@ -454,6 +464,47 @@ inline std::string orphaned_persist_meets_inner_keyspace() {
   const KeyspacesResult left =
       world.log(leader)->keyspaces().answer(QuietCluster::change(kOrphans, "k/", Mode::kCp));
   return left.orphans.size() == 1 ? "" : "the PERSIST is not listed";
+}
+
+// Keys move from an AP keyspace to an inner CP keyspace. A member evicts their old rows, and is
+// excluded from a switch of the outer keyspace before it has replicated those deletes.
+inline std::string excluded_member_has_evicted_rows(bool drops_inner) {
+  using enum KeyspaceRequest::Action;
+  QuietCluster world(Mode::kCp);
+  REQUIRE(world.insist(0, QuietCluster::change(kCreate, "k/", Mode::kAp)));
+  REQUIRE(world.reaches_mode(0, "k/", Mode::kAp));
+  const std::vector<std::vector<std::string>> writes{{"set", "k/inner/a", "v", "px", "900000"},
+                                                     {"incrby", "k/inner/n", "5"},
+                                                     {"hset", "k/inner/h", "f", "v"},
+                                                     {"sadd", "k/inner/s", "m"},
+                                                     {"set", "k/outer", "v"}};
+  for (const auto& words : writes) REQUIRE(world.insist(0, redis_command(words)));
+  world.cluster.wait(2 * kSecond);
+  const int leader = world.leader(), absent = (leader + 1) % 3;
+  REQUIRE(leader >= 0);
+  world.cluster.net->drop = [=](int from, int to, const node::PeerMessage& message) {
+    return (from == absent || to == absent) && QuietCluster::carries_ap_writes(message);
+  };
+  REQUIRE(world.insist(leader, QuietCluster::change(kCreate, "k/inner/", Mode::kCp)));
+  REQUIRE(world.reaches_mode(absent, "k/inner/", Mode::kCp));
+  world.cluster.wait(20 * kSecond);
+  REQUIRE(world.insist(absent, redis_command({"del", "k/outer"})));
+  world.set_links(absent, &Network::block);
+  KeyspaceRequest to_cp = QuietCluster::change(kSwitch, "k/", Mode::kCp);
+  to_cp.rule.without = {world.cluster.node(absent).id()};
+  REQUIRE(world.insist(leader, to_cp));
+  REQUIRE(world.reaches_mode(leader, "k/", Mode::kCp));
+  const KeyspaceRequest drop = QuietCluster::change(kDrop, "k/inner/", Mode::kCp);
+  if (drops_inner) world.cluster.ask(leader, drop, 5 * kSecond);
+  world.set_links(absent, &Network::unblock);
+  world.cluster.wait(4 * kSecond);
+  const KeyspacesResult left =
+      world.log(leader)->keyspaces().answer(QuietCluster::change(kOrphans, "k/", Mode::kCp));
+  if (left.orphans.size() != 1) return std::to_string(left.orphans.size()) + " orphans";
+  REQUIRE(world.insist(leader, QuietCluster::change(kMergeOrphans, "k/", Mode::kCp)));
+  REQUIRE(world.insist(leader, drop));
+  const bool is_right = world.has_key(leader, "k/inner/a") && !world.has_key(leader, "k/outer");
+  return is_right ? "" : "the merge has deleted the wrong keys";
 }
 
 // The operator merges an orphan with a TTL while an inner AP keyspace takes over its key.

@@ -99,7 +99,13 @@ TEST_CASE("keyspaces: an excluded member reports the contents of a key that it h
 }
 
 TEST_CASE("keyspaces: an orphaned TTL that cannot be merged stays listed") {
-  CHECK(orphaned_persist_meets_inner_keyspace() == "");
+  CHECK(orphaned_persist_meets_inner_keyspace(false) == "");
+  CHECK(orphaned_persist_meets_inner_keyspace(true) == "");
+}
+
+TEST_CASE("keyspaces: a merge of orphans deletes no key of an inner keyspace") {
+  CHECK(excluded_member_has_evicted_rows(false) == "");
+  CHECK(excluded_member_has_evicted_rows(true) == "");
 }
 
 TEST_CASE("keyspaces: a merged orphan keeps its TTL through a concurrent switch to AP mode") {
