@@ -19,7 +19,8 @@
 //   "ap.n"                            Disk owners. Value: Pairs of u64 node ID and u64 member
 //   "ap.g"                            Membership. Value: members
 //   "ap.c", key                       Up to 65,536 collected tombstones. Value: actor,
-//                                     be64 sequence, be64 HLC (absent in older data)
+//                                     be64 sequence, be64 HLC (absent in older data).
+//                                     The HLC is 1 for ap/replica/unstamped_deletes.h.
 //   "ap.h"                            Newest collected tombstone whose key is unknown.
 //                                     Value: be64 HLC
 //   "ap.i"                            Tombstones that peers have collected (cluster version 4).

@@ -17,16 +17,12 @@ LINES_BEFORE_EXAMPLE_MAX = 25
 VERSION_PAGES = {"upgrade", "formats", "reference"}
 VERSION = re.compile(r"cluster versions?(?: \d+)?|(?<![\w.])0\.\d+\.\d+(?!\.?\d)"
                      r"|(?:old|older|earlier|previous) releases?", re.IGNORECASE)
-# Each of these pages names the version once, for the replicated conflict log.
-VERSION_EXCEPTIONS = {"backup": "Below cluster version 4, either fails",
-                      "consistency": "in the background, from cluster version 4",
-                      "keyspaces": "or the cluster version is below 4"}
 
 
-def version_mentions(text, exception=""):
+def version_mentions(text):
     """Ignores the caption of a measurement, which names the measured release."""
     text = re.sub(r"^\*Capstan \d.*\*$", "", text, flags=re.MULTILINE)
-    return VERSION.findall(" ".join(text.split()).replace(exception, "", 1))
+    return VERSION.findall(" ".join(text.split()))
 
 
 class StructureTest(unittest.TestCase):
@@ -35,8 +31,7 @@ class StructureTest(unittest.TestCase):
     def test_only_upgrade_and_formats_name_versions(self):
         self.assertEqual([f"{name}: {mention}" for name, text in MANUAL.items()
                           if name not in VERSION_PAGES
-                          for mention in version_mentions(text, VERSION_EXCEPTIONS.get(name, ""))],
-                         [])
+                          for mention in version_mentions(text)], [])
 
     def test_versions_are_told_from_addresses_and_other_programs(self):
         self.assertEqual(version_mentions("Cluster\n  version 2 came with 0.2.0. An older release"),
