@@ -182,6 +182,9 @@ std::optional<std::string> Lifecycle::separate_cluster(const PeerGreeting& peer)
   if (has_founders && theirs && theirs->founding) {
     const Founding& other = *theirs->founding;
     separate = other.id != 0 ? !other.shares_founder(*record_.founding) : is_stranger;
+    // No flags give the ID of a restored cluster, so the other founding replaces a damaged record.
+    const bool is_restored = other.is_restored() || record_.founding->is_restored();
+    if (is_restored && other.id != 0 && !mutants::restored_member_disowned) separate = false;
   }
   const bool outnumbered = separate && theirs->members >= 2 * members_.present.size();
   const bool replaced = is_stranger && is_sole_member() && (theirs || has_founders);

@@ -293,6 +293,11 @@ TEST_CASE("cluster mutants: no second cluster runs beside a listed member with d
                          [] { return lone_founder_meets_restored_cluster(Mode::kCp); });
 }
 
+TEST_CASE("cluster mutants: a restored member rejoins with a corrupted lifecycle record") {
+  check_scenario_catches(node::mutants::restored_member_disowned,
+                         [] { return restored_members_lose_records(Mode::kCp, 2); });
+}
+
 TEST_CASE("cluster mutants: quorums overlap") {
   check_scenario_catches(ap::mutants::rebuilt_replica_votes,
                          [] { return holder_is_rebuilt(false); });

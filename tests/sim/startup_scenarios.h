@@ -1,6 +1,8 @@
 // Nodes whose flags disagree. Each scenario returns a violation, or an empty string.
 #pragma once
 
+#include <algorithm>
+#include <array>
 #include <string>
 
 #include "tests/sim/quiet_cluster.h"
@@ -58,6 +60,34 @@ inline std::string lone_founder_meets_restored_cluster(Mode mode) {
     return cluster.node(1).running() && cluster.node(1).machine()->ready();
   });
   return serves ? "" : "the restored cluster does not serve";
+}
+
+// The first `damaged` members of a restored cluster restart with a corrupted lifecycle record.
+inline std::string restored_members_lose_records(Mode mode, int damaged) {
+  Counters counters;
+  Options options;
+  options.mode = mode;
+  options.nodes = 3;
+  Cluster cluster(1, options, counters, {});
+  const RestoreSource source(options, cluster.nodes);
+  for (const int number : {0, 1, 2}) {
+    source.restore(cluster.node(number), cluster.world.rng.backups);
+    cluster.node(number).start();
+  }
+  const auto all_ready = [&] {
+    return std::ranges::all_of(std::array{0, 1, 2}, [&](int number) {
+      return cluster.node(number).running() && cluster.node(number).machine()->ready();
+    });
+  };
+  REQUIRE(cluster.within(10 * kSecond, all_ready));
+  cluster.wait(kSecond);
+  for (int number = 0; number < damaged; ++number) {
+    cluster.node(number).crash(false);
+    cluster.node(number).damage_lifecycle_record();
+    cluster.node(number).start();
+  }
+  cluster.wait(3 * kSecond);
+  return cluster.within(10 * kSecond, all_ready) ? "" : "a member stays outside";
 }
 
 }  // namespace capstan::sim

@@ -18,4 +18,10 @@ TEST_CASE("start-up: a member of a restored cluster stops if it has founded alon
   }
 }
 
+TEST_CASE("start-up: a restored cluster stays whole when lifecycle records are corrupted") {
+  for (const Mode mode : {Mode::kCp, Mode::kAp}) {
+    for (const int damaged : {1, 2, 3}) CHECK(restored_members_lose_records(mode, damaged) == "");
+  }
+}
+
 }  // namespace capstan::sim
