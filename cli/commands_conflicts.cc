@@ -35,8 +35,10 @@ std::string late_write_text(const Conflict& write) {
   const std::string key = printable(key_of_row(write.key));
   const DataType type = is_element(write.key) ? collection_of(write.key).type : DataType::kHash;
   if (type == DataType::kSketch) return key + "  (HyperLogLog register)";
+  const bool is_register = type == DataType::kRegister && !data::added_element(write.key);
+  if (is_register && write.loser_deletes) return key + "  (an earlier value is removed)";
   const bool is_named =
-      type == DataType::kSet || (type == DataType::kRegister && !write.loser_deletes);
+      type == DataType::kSet || type == DataType::kRegister || is_expiry(write.key);
   const auto commands = is_named ? commands_of({write}) : std::vector<DataRequest>();
   if (commands.empty()) {
     return lost_row_text(write.key) + "  " + value_of(write.loser_value, write.loser_deletes);
@@ -126,7 +128,12 @@ int repeat_writes(Cli& cli, const std::vector<Conflict>& writes) {
     report_not_restored("the TTL of these writes to " + key + " has ended. Nothing changed.");
     return kExitRefused;
   }
-  std::vector<DataRequest> commands = commands_of(writes);
+  OrExit<std::int64_t> deadline = -1;
+  if (std::ranges::any_of(writes, &Conflict::loser_deletes)) {
+    deadline = read_deadline(cli, key_of_row(writes.front().key));
+  }
+  if (!deadline) return deadline.error();
+  std::vector<DataRequest> commands = commands_of(writes, *deadline);
   for (auto next = commands.begin(); next != commands.end();) {
     TxnRequest txn;
     txn.in_order = true;
@@ -254,7 +261,8 @@ extern const Subcommand kRestoreCommand = {
 The value is written again, with its original deadline, and replaces the current
 one. A lost increment is added again. For a misrouted write, the command repeats
 all misrouted writes of that node to the key. An ID that is not in capstan
-conflicts exits with 3.
+conflicts exits with 3. For a field or element that lost to a concurrent write,
+the command only names the Redis command to use, and exits with 2.
 )"};
 
 }  // namespace capstan::node

@@ -13,6 +13,7 @@
 #include "ap/engine/import_source.h"
 #include "ap/wire/packed.h"
 #include "cli/cli.h"
+#include "cli/conflict_list.h"
 #include "node/config/progress_meter.h"
 #include "node/server/entropy.h"
 #include "node/server/offline_backup.h"
@@ -59,9 +60,13 @@ class StoreImporter {
     has_ended_ = std::ranges::count(rules_, epoch_, &KeyspaceRule::epoch) == 0;
     const bool has_target = send({});
     if (!has_target && (!has_ended_ || exit_)) return failed(refusal_);
-    const auto source =
-        ap::ImportSource::open(rows, has_target ? std::optional(state_.held) : std::nullopt,
-                               [this](const std::string& key) { return has_moved(key); });
+    const auto source = ap::ImportSource::open(
+        rows, has_target ? std::optional(state_.held) : std::nullopt,
+        [this](const std::string& key) { return has_moved(key); },
+        [&](const std::string& key, std::int64_t deadline) {
+          return has_target && is_lost(key, deadline);
+        });
+    if (exit_) return std::unexpected(*exit_);
     if (!source) return failed("the store cannot be read: " + source.error().context);
     result_.keys = source->keys();
     result_.moved_keys = source->moved_keys();
@@ -74,7 +79,7 @@ class StoreImporter {
       return failed("a keyspace is switching mode. Try again afterwards.");
     }
     if (!source->fits_conflict_log()) {
-      return failed(std::string("the writes to keys that have changed their keyspace or mode do "
+      return failed(std::string("the writes to keys that have moved or expired in the cluster do "
                                 "not fit into the conflict log.") +
                     kSeparateRecovery);
     }
@@ -96,6 +101,15 @@ class StoreImporter {
       return key.starts_with(rule.prefix) ? rule.prefix.size() + 1 : 0;
     };
     return std::ranges::max_element(rules_, {}, match)->epoch != epoch_;
+  }
+
+  // Whether the cluster lacks a key that should live until `deadline_ms`. A failure sets exit_.
+  bool is_lost(const std::string& key, std::int64_t deadline_ms) {
+    const auto now = std::chrono::system_clock::now().time_since_epoch();
+    if (exit_ || deadline_ms <= now / std::chrono::milliseconds(1)) return false;
+    const OrExit<std::int64_t> current = read_deadline(cli_, key);
+    if (!current) exit_ = current.error();
+    return current == -2;
   }
 
   OrExit<StoreImport> transfer(const ap::ImportSource& source) {

@@ -91,6 +91,19 @@ void drop_unnamed_twins(std::multimap<std::string, Conflict>& entries) {
 
 }  // namespace
 
+OrExit<std::int64_t> read_deadline(Cli& cli, const std::string& key) {
+  const auto answer =
+      cli.ask_for<TxnResult>(TxnRequest{{}, {{DataRequest{{"pexpiretime", key}}}}, {}, true}, true);
+  if (!answer) return std::unexpected(answer.error());
+  for (const ResponseOp& response : answer->result().responses) {
+    const auto* data = std::get_if<DataResult>(&response.result);
+    if (const auto* ms = data != nullptr ? std::get_if<std::int64_t>(&data->value) : nullptr)
+      return *ms;
+  }
+  cli.complain("the node has not returned the TTL of " + cli.shown(key) + ".");
+  return std::unexpected(kExitRefused);
+}
+
 OrExit<ConflictList> read_conflicts(Cli& cli) {
   const auto members = cli.members_to_ask();
   if (!members) return std::unexpected(members.error());

@@ -21,4 +21,7 @@ struct ConflictList {
 // Obeys --keyspace, and says which members have not answered.
 OrExit<ConflictList> read_conflicts(Cli& cli);
 
+// The key's PEXPIRETIME: -1 without a TTL, and -2 if the key is absent.
+OrExit<std::int64_t> read_deadline(Cli& cli, const std::string& key);
+
 }  // namespace capstan::node

@@ -102,7 +102,7 @@ bool implies_del(const Conflict& write, const std::set<ByteView>& written) {
   if (kind == 'h') return !has_from(write.key, 1);
   if (kind == 'l') return written.lower_bound(collection + kind) == written.lower_bound(write.key);
   if (kind == 'e' || kind == 'd') return !has_from(collection + (kind == 'e' ? 'd' : 'e'), 1);
-  return !has_from(collection + kind, 1);
+  return kind != 'v' || !has_from(collection + kind, 1);
 }
 
 // The context with which MV.SET replaces the siblings that the writes have removed.
@@ -202,7 +202,8 @@ void add_sketch_commands(const std::string& key, const std::vector<Conflict>& wr
 
 bool is_misrouted(const Conflict& conflict) {
   return conflict.winner_id.empty() && (conflict.winner_value == ap::kMisroutedWrite ||
-                                        conflict.winner_value == ap::kMisroutedIncrement);
+                                        conflict.winner_value == ap::kMisroutedIncrement ||
+                                        conflict.winner_value == ap::kMissedRenewal);
 }
 
 bool is_list_edit(const Conflict& conflict) {
@@ -232,7 +233,7 @@ std::optional<std::int64_t> deadline_of(const std::vector<Conflict>& writes) {
   return last != nullptr ? whole_number(last->loser_value) : std::nullopt;
 }
 
-std::vector<DataRequest> commands_of(std::vector<Conflict> writes) {
+std::vector<DataRequest> commands_of(std::vector<Conflict> writes, std::int64_t current_deadline) {
   if (writes.empty()) return {};
   const std::string key = key_of_row(writes.front().key);
   // The order of the rows is that of a list, and puts a JSON object before its fields. The newest
@@ -270,6 +271,10 @@ std::vector<DataRequest> commands_of(std::vector<Conflict> writes) {
     commands.push_back({{"pexpireat", key, std::to_string(*deadline)}});
   } else if (std::ranges::any_of(writes, is_ttl_write)) {
     commands.push_back({{"persist", key}});
+  } else if (current_deadline > 0 && writes.front().loser_deletes &&
+             is_element(writes.front().key)) {
+    // The deletes come first, and can empty the collection for a moment.
+    commands.push_back({{"pexpireat", key, std::to_string(current_deadline)}});
   }
   return commands;
 }

@@ -21,7 +21,9 @@ bool are_restored_together(const Conflict& a, const Conflict& b);
 
 // The deadline that the writes gave their key, in Unix milliseconds.
 std::optional<std::int64_t> deadline_of(const std::vector<Conflict>& writes);
-// Redis commands that repeat the writes, which must all belong to one key.
-std::vector<DataRequest> commands_of(std::vector<Conflict> writes);
+// Redis commands that repeat the writes, which must all belong to one key. `current_deadline` is
+// its PEXPIRETIME.
+std::vector<DataRequest> commands_of(std::vector<Conflict> writes,
+                                     std::int64_t current_deadline = -1);
 
 }  // namespace capstan::node

@@ -2,7 +2,6 @@
 
 #include <algorithm>
 
-#include "ap/engine/stranded_writes.h"
 #include "ap/replica/cell.h"
 #include "ap/replica/conflict_log.h"
 #include "ap/replica/user_rows.h"
@@ -27,7 +26,8 @@ bool send_chunk(const std::string& chunk, ImportRequest& request, const ImportSo
 }  // namespace
 
 Result<ImportSource> ImportSource::open(const BaseView& store, std::optional<VersionVector> held,
-                                        const KeyTest& has_moved) {
+                                        const KeyTest& has_moved,
+                                        const StrandedWrites::LostKeyTest& is_lost) {
   SavedState state;
   Status read = store.scan(Space::kMeta, kStateName, [&](ByteView name, ByteView value) {
     if (name == kStateName) state = decode_state(value);
@@ -45,7 +45,7 @@ Result<ImportSource> ImportSource::open(const BaseView& store, std::optional<Ver
   const auto is_known = [&](const Dot& dot, bool = false) {
     return held->covers(dot) || !state.vector.covers(dot);
   };
-  std::vector<std::string> moved_rows;
+  std::vector<std::string> moved_rows, expiry_rows;
   read = store.scan(Space::kCell, {}, [&](ByteView name, ByteView value) {
     const Cell cell = decode_cell(value);
     bool is_missing = false;
@@ -53,6 +53,7 @@ Result<ImportSource> ImportSource::open(const BaseView& store, std::optional<Ver
     if (!is_missing) return true;
     const std::string row(name), key = key_of_row(row);
     const bool is_of_client = !key.empty() && !is_element(key);
+    if (is_of_client && is_lost && row == expiry_name(key)) expiry_rows.push_back(row);
     if (is_element(row) && is_about_users(row)) {
       source.changes_users_ = true;
     } else if (is_of_client && has_moved && has_moved(key)) {
@@ -71,16 +72,23 @@ Result<ImportSource> ImportSource::open(const BaseView& store, std::optional<Ver
     if (read) read = store.scan(space, from, visit);
   };
   StrandedWrites stranded(state.clock);
-  for (const std::string& row : moved_rows) {
+  const auto cell_of = [&](const std::string& row) {
     Cell cell;
     scan(Space::kCell, row, [&](ByteView, ByteView value) {
       cell = decode_cell(value);
       return false;
     });
-    for (Loss& loss : stranded.of(row, cell, is_known, scan)) {
+    return cell;
+  };
+  const auto list = [&](std::vector<Loss> losses) {
+    for (Loss& loss : losses) {
       source.moved_bytes_ += loss.bytes() + Loss::kFixedBytes;
       if (source.fits_conflict_log()) source.moved_.push_back(std::move(loss));
     }
+  };
+  for (const std::string& row : moved_rows) list(stranded.of(row, cell_of(row), is_known, scan));
+  for (const std::string& row : expiry_rows) {
+    list(stranded.renewed_contents(key_of_row(row), cell_of(row), is_known, scan, is_lost));
   }
   if (!read) return std::unexpected(read.error());
   for (std::vector<std::string>* keys : {&source.keys_, &source.moved_keys_}) {

@@ -10,6 +10,7 @@
 #include "ap/replica/moment.h"
 #include "ap/replica/unstamped_deletes.h"
 #include "ap/wire/packed.h"
+#include "core/util/hash.h"
 #include "core/util/limits.h"
 #include "crdt/sequence.h"
 #include "datatypes/counter_text.h"
@@ -35,7 +36,69 @@ std::optional<sequence::End> late_end_of(ByteView row, const Dot& write,
   return counter < 0 ? sequence::End::kHead : sequence::End::kTail;
 }
 
+// Visits the live rows of the key's value, until `visit` returns false.
+void each_live_row(const RowScan& scan, const std::string& key,
+                   const std::function<bool(ByteView, const Cell&)>& visit) {
+  bool continues = true;
+  scan(Space::kCell, key, [&](ByteView name, ByteView bytes) {
+    if (name == key && !is_tombstone(bytes)) continues = visit(name, decode_cell(bytes));
+    return false;
+  });
+  std::string prefix = collection_name(key, DataType::kHash);
+  prefix.pop_back();
+  scan(Space::kCell, prefix, [&](ByteView name, ByteView bytes) {
+    if (!continues || !name.starts_with(prefix)) return false;
+    return is_tombstone(bytes) || name == generation_name(key) || visit(name, decode_cell(bytes));
+  });
+}
+
+// Whether a late write has started the collection again. Otherwise its TTL has ended with it.
+bool has_only_late_elements(const RowScan& scan, const std::string& key,
+                            const StrandedWrites::KnownWrite& is_known) {
+  bool is_late = false;
+  each_live_row(scan, key, [&](ByteView name, const Cell& cell) {
+    is_late = false;
+    cell.each_dot([&](const Dot& dot) { is_late |= is_element(name) && !is_known(dot, false); });
+    return is_late;
+  });
+  return is_late;
+}
+
 }  // namespace
+
+std::vector<Loss> StrandedWrites::renewed_contents(const std::string& key, const Cell& expiry,
+                                                   const KnownWrite& is_known, const RowScan& scan,
+                                                   const LostKeyTest& is_lost) const {
+  std::vector<Loss> out;
+  NodeId writer;
+  std::int64_t deadline = 0;
+  for (const Sibling& one : expiry.siblings.all()) {
+    if (!one.value || is_known(one.dot, false)) continue;
+    const Moment time = decode_moment(*one.value);
+    if (!time.open() || time.lease != 0 || time.ms <= deadline) continue;
+    writer = one.dot.actor.node;
+    deadline = time.ms;
+  }
+  if (!writer) return out;
+  // As for the rows of an initial snapshot, the ID derives from the row.
+  const auto add = [&](ByteView row, std::string value) {
+    const Dot id{{writer, 0}, {2 + (xxh3(row) >> 12)}};
+    out.push_back({std::string(row),
+                   {{now_, id}, false, std::move(value)},
+                   {{now_, {}}, false, std::string(kMissedRenewal)}});
+  };
+  each_live_row(scan, key, [&](ByteView row, const Cell& stored) {
+    Cell cell = without_marks(stored);
+    cell.counter.drop([&](const CounterSlot& slot) { return !is_known(slot.dot(), true); });
+    const Dot& write = cell.tag.dot;
+    if (cell.live() && (is_beginning(write) || is_known(write, false)))
+      add(row, text_of(cell, row));
+    return true;
+  });
+  if (out.empty() || !is_lost(key, deadline)) return {};
+  add(expiry_name(key), deadline < kNever ? std::to_string(deadline) : "");
+  return out;
+}
 
 // Positions mean nothing to the new owner of a list, so only a push can be repeated there.
 bool StrandedWrites::edits_older_list(const std::string& row, const Dot& write,
@@ -103,6 +166,10 @@ std::vector<Loss> StrandedWrites::of(const std::string& row, const Cell& stored,
     }
   }
   for (const Sibling& one : cell.siblings.all()) {
+    if (!one.value && scan && !cell.live() && row == expiry_name(key) &&
+        !is_known(one.dot, false) && has_only_late_elements(scan, key, is_known)) {
+      add(kValue, {now_, one.dot}, "");
+    }
     if (!one.value || !is_expiry(row)) continue;
     // A deleted key that is still being removed has a deadline in the past.
     const Moment expiry = decode_moment(*one.value);

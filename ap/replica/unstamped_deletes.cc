@@ -30,8 +30,9 @@ void note_restarted_counter(Books& books, const std::string& row, const Cell& ol
   if (old.live() || old.marked || now.has_register() || mutants::counter_delete_forgotten) return;
   if (now.counter.empty()) return;
   const DataType type = is_element(row) ? collection_of(row).type : DataType::kHash;
-  if (type != DataType::kHash && type != DataType::kSortedSet && type != DataType::kDocument)
-    return;
+  const bool has_sums = type == DataType::kHash || type == DataType::kSortedSet ||
+                        type == DataType::kDocument || now.counter.value() != 0;
+  if (!has_sums) return;
   Dot last;
   for (const CounterSlot& restarted : now.counter.slots()) {
     if (!restarted.live()) continue;

@@ -27,7 +27,7 @@ std::vector<RestoreFamily> restore_families() {
       {{"hset @ f 10 g 1", "hincrby @ f 10"},
        {"del @", "hdel @ f", "hincrby @ f 2", "hset @ f 3", "hset @ h 1"},
        "hgetall @"},
-      {{"sadd @ a b"}, {"del @", "srem @ a", "sadd @ a", "sadd @ c"}, "smembers @"},
+      {{"sadd @ a", "sadd @ a b"}, {"del @", "srem @ a", "sadd @ a", "sadd @ c"}, "smembers @"},
       {{"zadd @ 1 a 2 b", "zincrby @ 5 a"},
        {"del @", "zrem @ a", "zincrby @ 2 a", "zadd @ 7 a"},
        "zrange @ 0 -1 withscores"},
@@ -46,17 +46,29 @@ std::vector<RestoreFamily> restore_families() {
       {{"min.set @ 5"}, {"min.set @ 3", "min.set @ 9", "del @"}, "min.get @"},
       {{"flag.enable @"}, {"flag.enable @", "flag.disable @", "del @"}, "flag.get @"},
       {{"mv.set @ a"}, {"mv.set @ b", "del @"}, "mv.get @"},
+      {{"bounded.add @ 10"}, {"bounded.add @ 1", "del @"}, "bounded.get @"},
       {{"pfadd @ a b"}, {"pfadd @ c", "del @"}, "pfcount @"},
   };
 }
 
-void check_restores(const RestoreFamily& family, const std::string& start, std::size_t starter) {
+// Removes what depends on the node: its share, or the context and the order of the siblings.
+std::string comparable(const RestoreFamily& family, std::string reply) {
+  if (family.read.starts_with("bounded.")) return reply.substr(0, reply.find(' '));
+  if (family.read.starts_with("mv.")) std::ranges::sort(reply.erase(0, reply.find(' ')));
+  return reply;
+}
+
+void check_restores(const RestoreFamily& family, const std::string& start, std::size_t starter,
+                    bool has_ttl) {
   EngineWorld world(3);
   const std::size_t count = family.writes.size();
   const auto run = [&](std::size_t node, std::string command, std::size_t key) {
     return redis(world, node, command.replace(command.find('@'), 1, std::to_string(key)));
   };
-  for (std::size_t key = 0; key < count * count; ++key) run(starter, start, key);
+  for (std::size_t key = 0; key < count * count; ++key) {
+    run(starter, start, key);
+    if (has_ttl) run(starter, "pexpire @ 9000000", key);
+  }
   isolate_first(world);
   for (std::size_t key = 0; key < count * count; ++key) {
     run(0, family.writes[key / count], key);
@@ -65,30 +77,28 @@ void check_restores(const RestoreFamily& family, const std::string& start, std::
   const std::vector<Loss> log = FormerStore(world, 0).stranded(world, 1);
   for (std::size_t key = 0; key < count * count; ++key) {
     const std::string writes = family.writes[key / count] + "; " + family.writes[key % count];
-    INFO(start, " on node ", starter, ", then ", writes);
+    INFO(start, " on node ", starter, ", TTL ", has_ttl, ", then ", writes);
     std::vector<Conflict> entries;
     for (const Loss& loss : log) {
       if (key_of_row(loss.key) == std::to_string(key)) entries.push_back(conflict_of(0, loss));
     }
     // The operator is told to repeat the other entries manually.
     if (!std::ranges::all_of(entries, node::is_misrouted)) {
-      const bool continues_counter = start.contains("incrby") && starter == 0;
+      const bool continues_counter =
+          (start.contains("incrby") || start.contains("bounded")) && starter == 0;
       const bool only_pushes = key / count < 2 && key % count < 2;
       CHECK((continues_counter || (start.contains("push") && !only_pushes)));
       continue;
     }
-    for (const DataRequest& command : node::commands_of(entries)) {
+    for (const DataRequest& command :
+         node::commands_of(entries, std::stoll(run(1, "pexpiretime @", key)))) {
       world.get(1, TxnRequest{{}, {{command}}, {}, true});
     }
     const auto read = [&](std::size_t node) {
-      std::string text = run(node, family.read, key);
-      if (start.starts_with("mv.")) {  // the context and the order of the siblings differ
-        text.erase(0, text.find(' '));
-        std::ranges::sort(text);
-      }
-      return text;
+      return comparable(family, run(node, family.read, key));
     };
     CHECK(read(1) == read(0));
+    CHECK(run(1, "pexpiretime @", key) == run(0, "pexpiretime @", key));
   }
 }
 
@@ -97,7 +107,40 @@ void check_restores(const RestoreFamily& family, const std::string& start, std::
 TEST_CASE("restore: every pair of late writes gives the writer's value") {
   for (const RestoreFamily& family : restore_families()) {
     for (const std::string& start : family.starts) {
-      for (const std::size_t starter : {0U, 1U}) check_restores(family, start, starter);
+      for (const std::size_t starter : {0U, 1U}) {
+        for (const bool has_ttl : {false, true}) check_restores(family, start, starter, has_ttl);
+      }
+    }
+  }
+}
+
+TEST_CASE("restore: a key returns that has expired although a former member had renewed it") {
+  for (const RestoreFamily& family : restore_families()) {
+    for (const std::string renewal : {"persist @", "pexpire @ 9000000"}) {
+      for (const std::string& start : family.starts) {
+        INFO(start, ", then ", renewal);
+        EngineWorld world(3);
+        redis(world, 1, start + "; pexpire @ 4000");
+        isolate_first(world);
+        REQUIRE(redis(world, 0, renewal) == "1");
+        const auto read = [&](std::size_t node) {
+          return comparable(family, redis(world, node, family.read)) + " " +
+                 redis(world, node, "pexpiretime @");
+        };
+        const std::string expected = read(0);
+        const FormerStore store(world, 0);
+        replace_disk_of(world, 0);
+        std::vector<Conflict> entries;
+        for (const Loss& loss : store.stranded(world, 1)) {
+          if (loss.winner.value == kMissedRenewal) entries.push_back(conflict_of(0, loss));
+        }
+        REQUIRE(!entries.empty());
+        CHECK(node::are_restored_together(entries.front(), entries.back()));
+        for (const DataRequest& command : node::commands_of(entries)) {
+          world.get(1, TxnRequest{{}, {{command}}, {}, true});
+        }
+        CHECK(read(1) == expected);
+      }
     }
   }
 }

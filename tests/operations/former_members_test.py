@@ -71,6 +71,23 @@ def import_merges_each_write_once(cluster, placement, how):
     assert_equal(sorted(one["key"] for one in lost), [prefix + "both", prefix + "deleted"])
 
 
+@cluster_case(AP_PLACEMENTS, sample=lambda placement: placement is AP_IN_CP)
+def import_lists_a_renewed_key_that_has_expired(cluster, placement):
+    n1, _, n3 = cluster.nodes
+    prefix = placement.prefix
+    run(n1, prefix, "HSET @h a 1 b 2; EXPIRE @h 900")
+    isolate(cluster, n3)
+    run(n3, prefix, "EXPIRE @h 9000")
+    directory = give_up(cluster, n3, "replaced")
+    run(n1, prefix, "PEXPIRE @h 1")
+    eventually_equal(lambda: n1.redis("DBSIZE"), 0)
+    assert_equal(imported(n1, directory, placement), ("ok", 1))
+    lost = json.loads(n1.cli("conflicts", "--json").stdout)["conflicts"]
+    n1.cli("restore", lost[0]["loser_id"])
+    assert_equal(n1.redis("HGETALL", prefix + "h"), ["a", "1", "b", "2"])
+    assert 8000 < n1.redis("TTL", prefix + "h") <= 9000
+
+
 @cluster_case(on=AP_IN_AP)
 def import_names_what_it_cannot_merge(cluster):
     n1, _, n3 = cluster.nodes

@@ -52,8 +52,11 @@ class FormerStore {
       return true;
     };
     const auto has_moved = [](const std::string&) { return true; };
-    REQUIRE(
-        ImportSource::open(*view_, read_vector(held), has_moved)->each_conflict_request(1, keep));
+    const auto is_lost = [&](const std::string& key, std::int64_t) {
+      return redis(world, to, "exists " + key) == "0";
+    };
+    REQUIRE(ImportSource::open(*view_, read_vector(held), has_moved, is_lost)
+                ->each_conflict_request(1, keep));
     return unpack_losses(bytes).value_or(std::vector<Loss>());
   }
 
