@@ -8,6 +8,7 @@
 #include "cp/engine/engine.h"
 #include "cp/state/access.h"
 #include "engine/access.h"
+#include "node/machine/mutants.h"
 
 namespace capstan::node {
 namespace {
@@ -91,7 +92,10 @@ void AccessGate::save() {
                                      : known_            ? snapshot_.encode()
                                                          : "";
   if (!bytes) return;
-  if (const Status done = bytes == saved_ ? Status() : save_(*bytes); !done) {
+  Status done = bytes == saved_ ? Status() : save_(*bytes);
+  // A crash before the next attempt would bring the old rules back.
+  if (!done && !mutants::access_save_not_repeated) done = save_(*bytes);
+  if (!done) {
     trace(Level::kError, "access_not_stored", done.error().context + "; retrying");
     retry_save_at_ = groups_.now().monotonic + kAccessSaveRetry;
     return;

@@ -298,6 +298,10 @@ TEST_CASE("cluster mutants: a restored member rejoins with a corrupted lifecycle
                          [] { return restored_members_lose_records(Mode::kCp, 2); });
 }
 
+TEST_CASE("cluster mutants: a failed save of the users is repeated at once") {
+  check_scenario_catches(node::mutants::access_save_not_repeated, users_are_saved_after_sync_error);
+}
+
 TEST_CASE("cluster mutants: quorums overlap") {
   check_scenario_catches(ap::mutants::rebuilt_replica_votes,
                          [] { return holder_is_rebuilt(false); });

@@ -84,4 +84,27 @@ inline std::string old_copy_misses_hellos() {
   return elects ? "a leader lacks a committed write" : "";
 }
 
+// A follower with a stalled WAL applies a change of users. One sync fails, and then its power.
+inline std::string users_are_saved_after_sync_error() {
+  using enum AuthRequest::Action;
+  Options options;
+  options.auth = true;
+  QuietCluster world(Mode::kCp, 3, options);
+  const int leader = world.leader();
+  REQUIRE(leader >= 0);
+  REQUIRE(world.insist(leader, AuthRequest{.action = kAddUser, .user = "root"}));
+  REQUIRE(world.insist(leader, AuthRequest{.action = kGrantRole, .user = "root", .role = "root"}));
+  world.cluster.wait(kSecond);
+  SimNode& follower = world.cluster.node((leader + 1) % 3);
+  follower.disk()->stall(world.cluster.world.now() + 3 * kSecond);
+  follower.fail_next_sync();
+  REQUIRE(world.insist(leader,
+                       AuthRequest{.action = kEnable, .secret = std::string(kAuthKeyBytes, 'k')}));
+  REQUIRE(world.cluster.within(kSecond,
+                               [&] { return follower.machine()->access().rules().enabled(); }));
+  follower.crash(true);
+  follower.start();
+  return follower.machine()->access().rules().enabled() ? "" : "the node requires no login";
+}
+
 }  // namespace capstan::sim

@@ -17,5 +17,9 @@ TEST_CASE("recovery: a node stores the cluster version when its disk has room ag
   CHECK(cluster_version_is_stored_late() == "");
 }
 
+TEST_CASE("recovery: users and roles are saved in spite of one I/O error") {
+  CHECK(users_are_saved_after_sync_error() == "");
+}
+
 }  // namespace
 }  // namespace capstan::sim
