@@ -13,7 +13,13 @@ ByteView expiry_set() {
   return name;
 }
 
-std::string expiry_name(ByteView key) { return std::string(expiry_set()).append(key); }
+std::string expiry_name(ByteView key) {
+  const ByteView set = expiry_set();
+  std::string name(set.size() + key.size(), '\0');
+  set.copy(name.data(), set.size());
+  key.copy(name.data() + set.size(), key.size());
+  return name;
+}
 
 bool is_expiry(ByteView name) { return name.starts_with(expiry_set()); }
 
@@ -39,7 +45,7 @@ void Moments::load() {
 }
 
 void Moments::changed(const std::optional<std::string>& moment) {
-  any_ = expiring(table_) > 0;
+  any_ = moment || expiring(table_) > 0;
   if (moment) next_ = std::min(next_, static_cast<std::int64_t>(score_of(*moment).value_or(0)));
 }
 

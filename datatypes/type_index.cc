@@ -10,6 +10,15 @@ namespace {
 
 constexpr ByteView kTypeIndexProgress = "u";
 
+// Returns nullopt if every type must be looked up. A store without collections builds no index.
+std::optional<std::string> types_of_key(const Table& table, ByteView collection) {
+  if (table.get(Space::kTally, kTypeIndexProgress) == "") {
+    return table.get(Space::kTally, type_index_row(collection)).value_or("");
+  }
+  if (collections(table) == 0 && is_client_collection(collection)) return "";
+  return std::nullopt;
+}
+
 }  // namespace
 
 bool has_version_4_indexes(const Table& table) {
@@ -56,9 +65,7 @@ void update_type_index(Table& table, ByteView collection, bool exists) {
 }
 
 std::uint64_t CollectionSizes::of(const Table& table, DataType type) {
-  if (!std::exchange(loaded_, true) && table.get(Space::kTally, kTypeIndexProgress) == "") {
-    types_ = table.get(Space::kTally, type_index_row(name_)).value_or("");
-  }
+  if (!std::exchange(loaded_, true)) types_ = types_of_key(table, name_);
   name_.back() = static_cast<char>(type);
   return types_ && !types_->contains(name_.back()) ? 0 : tally_of(table, name_);
 }

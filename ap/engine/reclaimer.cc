@@ -12,6 +12,7 @@
 #include "ap/engine/leases.h"
 #include "ap/engine/mutants.h"
 #include "ap/engine/replica_data.h"
+#include "ap/replica/key_prefetch.h"
 #include "datatypes/data_elements.h"
 #include "datatypes/data_expiry.h"
 #include "datatypes/key_removal.h"
@@ -128,8 +129,11 @@ void Reclaimer::expire(Micros upto) {
   take_notices();
   Executed done;
   ReplicaData store(replica_, table_, done);
-  for (const std::string& key : replica_.moments().due(upto / kMillisecond)) {
+  const std::vector<std::string> keys = replica_.moments().due(upto / kMillisecond);
+  KeyPrefetch prefetch(table_, keys);
+  for (const std::string& key : keys) {
     if (left_ == 0) return;  // the remaining keys are due again
+    prefetch.advance();
     if (is_client_collection(key)) {
       if (prepare_scan(Space::kCell, left_)) data::reclaim(store, key, left_);
     } else if (!data::has_ended(store, key)) {

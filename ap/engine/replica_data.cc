@@ -6,6 +6,8 @@
 #include <string>
 #include <vector>
 
+#include "core/util/sliced_task.h"
+
 namespace capstan::ap {
 
 // A key that only looks empty keeps its deadline for the contents that are on their way.
@@ -16,6 +18,12 @@ void ReplicaData::erase(const std::string& name) {
     return;
   }
   wrote(replica_.write(name, std::nullopt));
+}
+
+std::optional<Moment> ReplicaData::given_moment(const std::string& key) const {
+  const std::vector<Moment> times = applicable_moments(table_, key);
+  SlicedTask::count_work(1 + times.size());
+  return latest_expiry(times);
 }
 
 void ReplicaData::give(const std::string& key, std::int64_t ms, std::int64_t lease) {

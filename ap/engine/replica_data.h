@@ -107,10 +107,7 @@ class ReplicaData final : public EngineStore {
   ClusterVersion cluster_version() const { return replica_.cluster_version(); }
 
   // With the lease that the key hangs on, if it does.
-  std::optional<Moment> given_moment(const std::string& key) const {
-    const std::optional<Cell> row = replica_.load(expiry_name(key));
-    return row ? latest_moment(*row, timed_content(replica_.load(key), *row)) : std::nullopt;
-  }
+  std::optional<Moment> given_moment(const std::string& key) const;
   void give(const std::string& key, std::int64_t ms, std::int64_t lease);
 
  private:

@@ -318,8 +318,9 @@ PutResult Requests::put(const PutRequest& request, std::string value, Executed& 
     }
     data::stay(store, request.key);
   }
-  // A name that already holds a string and a collection keeps both.
-  if (data::has_collection(store, request.key) && !store.has(request.key)) {
+  // A name that already holds a string and a collection keeps both. A put that meets a
+  // collection always has a trial.
+  if (may_find_remains_ && data::has_collection(store, request.key) && !store.has(request.key)) {
     run_within(budget_, store, [&](DataStore& rows) { data::remove_key(rows, request.key); });
   }
   if (request.prev_kv || request.ignore_value) {

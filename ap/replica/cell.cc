@@ -167,7 +167,10 @@ Hash128 hash_of(ByteView key, const Cell& cell) {
     live.drop([](const CounterSlot& slot) { return !slot.live(); });
     put_counter(canonical, live);
   }
-  if (cell.siblings.live()) {
+  const auto has_value = [](const Sibling& one) { return one.value.has_value(); };
+  if (!cell.siblings.empty() && std::ranges::all_of(cell.siblings.all(), has_value)) {
+    put_siblings(canonical, cell.siblings);
+  } else if (cell.siblings.live()) {
     Siblings live = cell.siblings;
     live.drop([](const Sibling& one) { return !one.value; });
     put_siblings(canonical, live);

@@ -1,6 +1,8 @@
 #include "ap/replica/cell_store.h"
 
 #include <algorithm>
+#include <array>
+#include <span>
 #include <utility>
 
 #include "ap/replica/expiry_mark.h"
@@ -294,9 +296,31 @@ void CellStore::seed(const Actor& origin, const std::string& key,
 
 Stamp CellStore::collect(const VersionVector& stable) {
   Stamp latest;
+  // The cells are scattered in memory, so they are prefetched in groups.
+  struct Tombstone {
+    Bucket bucket = 0;
+    Dot dot;
+    std::string key;
+  };
+  std::array<Tombstone, Memtable::kExpectedMax> group;
+  std::size_t size = 0;
+  const auto collect_group = [&] {
+    const auto tombstones = std::span(group).first(std::exchange(size, 0));
+    std::array<ByteView, Memtable::kExpectedMax> keys;
+    std::ranges::transform(tombstones, keys.begin(), &Tombstone::key);
+    table_.expect(Space::kCell, std::span(keys).first(tombstones.size()));
+    for (const auto& [bucket, dot, key] : tombstones) {
+      latest = std::max(latest, collect_cell(bucket, dot, key, stable));
+    }
+  };
   index_.trim(stable, kCollectMax, [&](Bucket bucket, const Dot& dot, const std::string& key) {
-    latest = std::max(latest, collect_cell(bucket, dot, key, stable));
+    Tombstone& next = group[size++];
+    next.bucket = bucket;
+    next.dot = dot;
+    next.key = key;
+    if (size == group.size()) collect_group();
   });
+  if (size > 0) collect_group();
   return latest;
 }
 

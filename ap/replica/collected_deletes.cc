@@ -109,6 +109,14 @@ Stamp CollectedDeletes::until(const std::string& key, bool listed_only) const {
   return std::max(at == own_.end() ? Stamp() : at->second.stamp, reported_.until(key, listed_only));
 }
 
+std::vector<std::pair<ByteView, LwwTag>> CollectedDeletes::own() const {
+  std::vector<std::pair<ByteView, LwwTag>> sorted;
+  sorted.reserve(own_.size());
+  for (const auto& [key, tag] : own_) sorted.emplace_back(key, tag);
+  std::ranges::sort(sorted, {}, &std::pair<ByteView, LwwTag>::first);
+  return sorted;
+}
+
 DeletedKeys CollectedDeletes::list(std::size_t capacity) const {
   std::vector<DeletedKeys::Entry> entries;
   entries.reserve(own_.size());

@@ -8,9 +8,9 @@
 #include <cstddef>
 #include <deque>
 #include <functional>
-#include <map>
 #include <optional>
 #include <string>
+#include <unordered_map>
 #include <utility>
 #include <vector>
 
@@ -49,7 +49,8 @@ class CollectedDeletes {
   Stamp until(const std::string& key, bool listed_only) const;
   // The list for a peer.
   DeletedKeys list(std::size_t capacity) const;
-  const std::map<std::string, LwwTag>& own() const { return own_; }
+  // Sorted by key. The views are valid until the next change.
+  std::vector<std::pair<ByteView, LwwTag>> own() const;
 
   // The delete of `key` that this replica has collected, or a null dot.
   static Dot dot_of(const RowScan& scan, const std::string& key);
@@ -59,7 +60,7 @@ class CollectedDeletes {
 
  private:
   Table& table_;
-  std::map<std::string, LwwTag> own_;
+  std::unordered_map<std::string, LwwTag> own_;      // no result depends on its order
   std::deque<std::pair<Stamp, std::string>> order_;  // includes removed and replaced entries
   DeletedKeys reported_;
 };

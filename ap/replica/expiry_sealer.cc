@@ -3,10 +3,12 @@
 #include <algorithm>
 #include <cstdint>
 #include <optional>
+#include <ranges>
 #include <string>
 #include <utility>
 #include <vector>
 
+#include "ap/replica/key_prefetch.h"
 #include "ap/wire/mutants.h"
 #include "datatypes/element.h"
 #include "datatypes/expiry.h"
@@ -55,7 +57,12 @@ void ExpirySealer::before_merge(const Delta& delta) {
   if (arrivals.empty()) return;
   VersionVector sender = delta.deps;
   sender.raise(delta.origin, delta.last);
-  for (const auto& [key, arrival] : arrivals) prepare(key, arrival, sender, false);
+  const auto keys = std::views::keys(arrivals);
+  KeyPrefetch prefetch(cells_.table(), keys);
+  for (const auto& [key, arrival] : arrivals) {
+    prefetch.advance();
+    prepare(key, arrival, sender, false);
+  }
 }
 
 void ExpirySealer::before_merge(const std::vector<SyncSlice>& parts) {

@@ -263,12 +263,13 @@ void LocalWriter::move_expiry(const std::string& key, const Dot& from, const Dot
 
 Dot LocalWriter::expire(const std::string& key) {
   if (trial_ != nullptr) return trial_write(key, std::nullopt, false);
-  const std::optional<Cell> old = cells_.load(key);
+  std::optional<Cell> old = cells_.load(key);
   CAPSTAN_ASSERT(old && old->live());
   old->each_dot([&](const Dot& dot) { cells_.books().expired(dot); });
   // Only a register needs a backdated delete. Counters and siblings lose only observed writes.
   WriteOptions how{.expiry = true};
   if (old->has_register() && !mutants::end_wins) how.stamp = old->tag.stamp.just_after();
+  cells_.give_back(key, *std::move(old));
   return write(key, std::nullopt, how);
 }
 

@@ -29,6 +29,7 @@
 #include "core/util/coding.h"
 #include "datatypes/element.h"
 #include "datatypes/expiry.h"
+#include "datatypes/type_index.h"
 
 namespace capstan::ap {
 namespace {
@@ -46,14 +47,29 @@ constexpr std::size_t kSearchedCellsMax = 256;  // tombstones included
 
 std::optional<Cell> stored_cell(const Table& table, ByteView name) {
   std::optional<Cell> cell;
-  table.show(Space::kCell, name, [&](ByteView bytes) { cell = decode_cell(bytes); });
+  table.show(Space::kCell, name, [&](ByteView bytes) { read_cell(bytes, cell.emplace()); });
   return cell;
+}
+
+// Omits the value of a plain register, which can be large. No expiry rule reads it.
+std::optional<Cell> stored_metadata(const Table& table, ByteView name) {
+  std::optional<Cell> cell;
+  table.show(Space::kCell, name, [&](ByteView bytes) {
+    bytes.remove_suffix(register_value(bytes).value_or(ByteView()).size());
+    read_cell(bytes, cell.emplace());
+  });
+  return cell;
+}
+
+std::uint64_t stored_generation(const Table& table, const std::string& key) {
+  const std::optional<Cell> row = stored_cell(table, generation_name(key));
+  return row && row->live() ? std::stoull(row->value) : 0;
 }
 
 // Whether a live cell of the key matches, or the key has too many cells to tell.
 bool may_have_cell(const Table& table, const std::string& key,
                    const std::function<bool(const Cell&, bool is_key)>& matches) {
-  const std::optional<Cell> own = stored_cell(table, key);
+  const std::optional<Cell> own = stored_metadata(table, key);
   bool found = own && own->live() && matches(*own, true);
   std::size_t searched = 0;
   for (const std::string& collection : live_collections(table, key)) {
@@ -133,7 +149,7 @@ std::vector<Moment> applicable_moments(const Table& table, const std::string& ke
   const std::optional<Cell> row = stored_cell(table, expiry_name(key));
   if (!row || !row->live()) return {};
   return applicable_expiries(moments_of(row->siblings),
-                             timed_content(stored_cell(table, key), *row));
+                             timed_content(stored_metadata(table, key), *row));
 }
 
 bool has_writes_outside(const Table& table, const std::string& key, const ExpiryContext& seen) {
@@ -162,8 +178,7 @@ bool is_persisted(const Table& table, const std::string& key) {
 }
 
 std::vector<std::string> possible_collections(const Table& table, const std::string& key) {
-  const std::optional<Cell> row = stored_cell(table, generation_name(key));
-  const std::uint64_t generation = row && row->live() ? std::stoull(row->value) : 0;
+  const std::uint64_t generation = stored_generation(table, key);
   std::vector<std::string> names;
   for (const DataType type : kTypesWithoutStreams) {
     names.push_back(collection_name(key, type, generation));
@@ -175,8 +190,13 @@ std::vector<std::string> possible_collections(const Table& table, const std::str
 std::vector<std::string> live_collections(const Table& table, const std::string& key) {
   // The count leaves out the collections of leases, whose keys are elements.
   if (!is_element(key) && collections(table) == 0) return {};
-  std::vector<std::string> names = possible_collections(table, key);
-  std::erase_if(names, [&](const std::string& name) { return tally_of(table, name) == 0; });
+  static_assert(std::ranges::is_sorted(kTypesWithoutStreams));
+  const std::uint64_t generation = stored_generation(table, key);
+  CollectionSizes sizes(key, generation);
+  std::vector<std::string> names;
+  for (const DataType type : kTypesWithoutStreams) {
+    if (sizes.of(table, type) > 0) names.push_back(collection_name(key, type, generation));
+  }
   return names;
 }
 

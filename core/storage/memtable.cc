@@ -27,6 +27,13 @@ std::uint64_t hash_of(Space space, ByteView key) {
   return xxh3(key, static_cast<std::uint64_t>(space) + 1);
 }
 
+// A pass over many rows prefetches this far ahead. The key of a row follows it in the arena.
+constexpr std::size_t kRowsAhead = 16;
+void prefetch_row(const Memtable::Row* row) {
+  __builtin_prefetch(row);
+  __builtin_prefetch(row + 1);
+}
+
 // The first eight bytes as a number that orders like the bytes.
 std::uint64_t head_of(ByteView key) {
   std::uint64_t head = 0;
@@ -44,7 +51,9 @@ void sort_by_key(std::span<SortItem> items, std::size_t depth) {
     std::ranges::sort(items, {}, [](const SortItem& item) { return item.row->key; });
     return;
   }
-  for (SortItem& item : items) {
+  for (std::size_t i = 0; i < items.size(); ++i) {
+    if (i + kRowsAhead < items.size()) prefetch_row(items[i + kRowsAhead].row);
+    SortItem& item = items[i];
     item.head = depth < item.row->key.size() ? head_of(item.row->key.substr(depth)) : 0;
   }
   if (!std::ranges::is_sorted(items, {}, &SortItem::head)) {
@@ -246,7 +255,10 @@ bool Memtable::sort_some(Space space, std::size_t rows_max, ByteView from, ByteV
 
 void Memtable::each(const std::function<bool(const ChangeRef&)>& visit) const {
   std::array<std::vector<SortItem>, kSpaces> spaces;
-  for (const Row* row : rows_) spaces[static_cast<std::size_t>(row->space)].push_back({0, row});
+  for (std::size_t i = 0; i < rows_.size(); ++i) {
+    if (i + kRowsAhead < rows_.size()) prefetch_row(rows_[i + kRowsAhead]);
+    spaces[static_cast<std::size_t>(rows_[i]->space)].push_back({0, rows_[i]});
+  }
   const auto show = [&visit](const Row& row) {
     const auto value = row.erased ? std::nullopt : std::optional(row.value());
     return visit({row.space, row.key, value});
@@ -257,9 +269,8 @@ void Memtable::each(const std::function<bool(const ChangeRef&)>& visit) const {
     }
     std::vector<SortItem>& items = spaces[space];
     sort_by_key(items, 0);
-    constexpr std::size_t kAhead = 8;
     for (std::size_t i = 0; i < items.size(); ++i) {
-      if (i + kAhead < items.size()) __builtin_prefetch(items[i + kAhead].row);
+      if (i + kRowsAhead < items.size()) prefetch_row(items[i + kRowsAhead].row);
       if (!show(*items[i].row)) return;
     }
   }

@@ -153,14 +153,15 @@ void Table::count_backend_access() const {
 
 std::optional<std::string> Table::get_from_base(Space space, ByteView key) const {
   // The frozen memtable hides every row that a running checkpoint changes.
-  const bool remembers = recent_reads_ && (space == Space::kCell || space == Space::kTally);
-  if (const RecentReads::Value* known = remembers ? recent_reads_->find(space, key) : nullptr) {
-    work_ += *known ? (*known)->size() : 0;
-    return *known;
+  std::optional<RecentReads::RowId> row;
+  if (recent_reads_ && (space == Space::kCell || space == Space::kTally)) row.emplace(space, key);
+  if (RecentReads::Value known; row && recent_reads_->find(*row, known)) {
+    work_ += known ? known->size() : 0;
+    return known;
   }
   count_backend_access();
   Result<std::optional<std::string>> found = base_.get(space, key);
-  if (found && remembers) recent_reads_->add(space, key, *found);
+  if (found && row) recent_reads_->add(*row, *found);
   if (found && *found) {
     work_ += (*found)->size();
     if (space == Space::kNow) key_index_.store(key, **found);

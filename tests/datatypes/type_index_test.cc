@@ -34,6 +34,23 @@ TEST_CASE("type index: sizes equal the tallies during and after the build") {
   CHECK((steps > 1 && steps < 6));
 }
 
+TEST_CASE("type index: sizes equal the tallies in a store that often has no client collection") {
+  const std::string keys[] = {"a", "", std::string(kElementArea) + "lease"};
+  Rng rng(2);
+  TableStore store;
+  for (int step = 0; step < 500; ++step) {
+    const DataType changed = rng.chance(0.5) ? DataType::kSet : DataType::kHash;
+    const std::string row = collection_name(keys[rng.below(std::size(keys))], changed) + "e";
+    store.has(row) ? store.erase(row) : store.put(row, "1");
+    for (const std::string& key : keys) {
+      CollectionSizes sizes(key, 0);
+      for (const DataType type : kDataTypes) {
+        REQUIRE(sizes.of(store.rows, type) == tally_of(store.rows, collection_name(key, type)));
+      }
+    }
+  }
+}
+
 TEST_CASE("type index: it is built only at cluster version 4") {
   TableStore store;
   store.run({"sadd", "k", "a"});
