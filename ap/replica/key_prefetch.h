@@ -2,6 +2,7 @@
 // cache misses overlap. It changes no result.
 #pragma once
 
+#include <algorithm>
 #include <array>
 #include <cstddef>
 #include <ranges>
