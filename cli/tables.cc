@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <chrono>
 
+#include "datatypes/data_registers.h"
 #include "datatypes/data_removals.h"
 #include "datatypes/element.h"
 #include "datatypes/row_name.h"
@@ -12,10 +13,8 @@ namespace capstan::node {
 std::string row_text(const std::string& name) {
   if (!is_element(name)) return printable(name);
   const Collection within = collection_of(name);
+  if (!data::siblings_prefix(name).empty()) return printable(within.key);  // has no name for people
   if (data::added_element(name)) return printable(within.key) + " set element";
-  if (within.type == DataType::kRegister || within.type == DataType::kSketch) {
-    return printable(within.key);
-  }
   if (within.type == DataType::kList) return printable(within.key) + " list element";
   if (within.type == DataType::kDocument) {
     return printable(within.key) + " path " + printable(data::describe_row(name).field);
