@@ -128,8 +128,9 @@ int repeat_writes(Cli& cli, const std::vector<Conflict>& writes) {
     report_not_restored("the TTL of these writes to " + key + " has ended. Nothing changed.");
     return kExitRefused;
   }
-  OrExit<std::int64_t> deadline = -1;
-  if (std::ranges::any_of(writes, &Conflict::loser_deletes)) {
+  OrExit<std::int64_t> deadline = -2;
+  if (std::ranges::any_of(writes, &Conflict::loser_deletes) ||
+      writes.front().winner_value == ap::kMissedRenewal) {
     deadline = read_deadline(cli, key_of_row(writes.front().key));
   }
   if (!deadline) return deadline.error();

@@ -1,6 +1,7 @@
 // capstan import-writes: merges the AP writes that only the directory of a former member holds.
 #include <algorithm>
 #include <chrono>
+#include <cstddef>
 #include <cstdint>
 #include <filesystem>
 #include <nlohmann/json.hpp>
@@ -8,12 +9,13 @@
 #include <string>
 #include <thread>
 #include <utility>
+#include <variant>
 #include <vector>
 
 #include "ap/engine/import_source.h"
 #include "ap/wire/packed.h"
 #include "cli/cli.h"
-#include "cli/conflict_list.h"
+#include "cli/lost_renewals.h"
 #include "node/config/progress_meter.h"
 #include "node/server/entropy.h"
 #include "node/server/offline_backup.h"
@@ -62,9 +64,13 @@ class StoreImporter {
     if (!has_target && (!has_ended_ || exit_)) return failed(refusal_);
     const auto source = ap::ImportSource::open(
         rows, has_target ? std::optional(state_.held) : std::nullopt,
-        [this](const std::string& key) { return has_moved(key); },
-        [&](const std::string& key, std::int64_t deadline) {
-          return has_target && is_lost(key, deadline);
+        [this](const std::string& key) { return epoch_of(key) != epoch_; },
+        [&](std::vector<std::vector<ap::Loss>>& renewed) {
+          if (!has_target || exit_) return renewed.clear();
+          const auto now = std::chrono::system_clock::now().time_since_epoch();
+          keep_lost_renewals(
+              renewed, now / std::chrono::milliseconds(1),
+              [this](std::vector<DataRequest> all) { return query(std::move(all)); });
         });
     if (exit_) return std::unexpected(*exit_);
     if (!source) return failed("the store cannot be read: " + source.error().context);
@@ -96,20 +102,38 @@ class StoreImporter {
   // A merge of a large import, or of another sync, can take much longer than one request.
   static constexpr Micros kMergeWait = 60 * kSecond;
 
-  bool has_moved(const std::string& key) const {
+  Epoch epoch_of(const std::string& key) const {
     const auto match = [&](const KeyspaceRule& rule) {
       return key.starts_with(rule.prefix) ? rule.prefix.size() + 1 : 0;
     };
-    return std::ranges::max_element(rules_, {}, match)->epoch != epoch_;
+    return std::ranges::max_element(rules_, {}, match)->epoch;
   }
 
-  // Whether the cluster lacks a key that should live until `deadline_ms`. A failure sets exit_.
-  bool is_lost(const std::string& key, std::int64_t deadline_ms) {
-    const auto now = std::chrono::system_clock::now().time_since_epoch();
-    if (exit_ || deadline_ms <= now / std::chrono::milliseconds(1)) return false;
-    const OrExit<std::int64_t> current = read_deadline(cli_, key);
-    if (!current) exit_ = current.error();
-    return current == -2;
+  // Runs single-key reads in transactions that each stay in one keyspace. A failure sets exit_.
+  std::vector<DataResult> query(std::vector<DataRequest> commands) {
+    constexpr std::size_t kBytesAtOnce = std::size_t{16} << 10;
+    std::vector<DataResult> results;
+    for (auto next = commands.begin(); next != commands.end();) {
+      TxnRequest txn;
+      txn.in_order = true;
+      const Epoch epoch = epoch_of(next->args[1]);
+      for (std::size_t bytes = 0; next != commands.end(); ++next) {
+        for (const std::string& word : next->args) bytes += word.size() + sizeof word;
+        const bool fits = bytes <= kBytesAtOnce && epoch_of(next->args[1]) == epoch;
+        if (!fits && !txn.success.empty()) break;
+        txn.success.push_back({std::move(*next)});
+      }
+      const auto answer = cli_.ask_for<TxnResult>(std::move(txn), true);
+      if (!answer) {
+        exit_ = answer.error();
+        return {};
+      }
+      for (const ResponseOp& response : answer->result().responses) {
+        const auto* data = std::get_if<DataResult>(&response.result);
+        results.push_back(data != nullptr ? *data : DataResult());
+      }
+    }
+    return results;
   }
 
   OrExit<StoreImport> transfer(const ap::ImportSource& source) {

@@ -46,19 +46,6 @@ bool is_ttl_write(const Conflict& write) {
   return is_expiry(write.key) && !data::removal_of(write.key);
 }
 
-std::string json_path_of(ByteView element) {
-  std::string path = "$";
-  for (Reader in(element); in.ok() && !in.done();) {
-    path += "[\"";
-    for (const char c : in.name()) {
-      if (c == '"' || c == '\\') path += '\\';
-      path += c;
-    }
-    path += "\"]";
-  }
-  return path;
-}
-
 // The first byte of an element selects the kind (datatypes/data_registers.cc).
 RedisWords register_command(const std::string& key, ByteView element, const Conflict& write) {
   if (auto added = data::added_element(write.key)) return {"rw.add", key, *std::move(added)};
@@ -200,6 +187,19 @@ void add_sketch_commands(const std::string& key, const std::vector<Conflict>& wr
 
 }  // namespace
 
+std::string json_path_of(ByteView element) {
+  std::string path = "$";
+  for (Reader in(element); in.ok() && !in.done();) {
+    path += "[\"";
+    for (const char c : in.name()) {
+      if (c == '"' || c == '\\') path += '\\';
+      path += c;
+    }
+    path += "\"]";
+  }
+  return path;
+}
+
 bool is_misrouted(const Conflict& conflict) {
   return conflict.winner_id.empty() && (conflict.winner_value == ap::kMisroutedWrite ||
                                         conflict.winner_value == ap::kMisroutedIncrement ||
@@ -267,7 +267,12 @@ std::vector<DataRequest> commands_of(std::vector<Conflict> writes, std::int64_t 
     }
   }
   add_sketch_commands(key, writes, commands);
-  if (const auto deadline = deadline_of(writes)) {
+  if (auto deadline = deadline_of(writes)) {
+    // A renewal must not shorten the life of a key that was created again.
+    if (writes.front().winner_value == ap::kMissedRenewal) {
+      if (current_deadline == -1) return commands;
+      deadline = std::max(*deadline, current_deadline);
+    }
     commands.push_back({{"pexpireat", key, std::to_string(*deadline)}});
   } else if (std::ranges::any_of(writes, is_ttl_write)) {
     commands.push_back({{"persist", key}});

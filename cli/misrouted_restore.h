@@ -11,6 +11,9 @@
 
 namespace capstan::node {
 
+// The JSONPath of a document's element.
+std::string json_path_of(ByteView element);
+
 bool is_misrouted(const Conflict& conflict);
 // Whether it has changed a moved list at a place that cannot be found again.
 bool is_list_edit(const Conflict& conflict);
@@ -24,6 +27,6 @@ std::optional<std::int64_t> deadline_of(const std::vector<Conflict>& writes);
 // Redis commands that repeat the writes, which must all belong to one key. `current_deadline` is
 // its PEXPIRETIME.
 std::vector<DataRequest> commands_of(std::vector<Conflict> writes,
-                                     std::int64_t current_deadline = -1);
+                                     std::int64_t current_deadline = -2);
 
 }  // namespace capstan::node

@@ -26,8 +26,7 @@ bool send_chunk(const std::string& chunk, ImportRequest& request, const ImportSo
 }  // namespace
 
 Result<ImportSource> ImportSource::open(const BaseView& store, std::optional<VersionVector> held,
-                                        const KeyTest& has_moved,
-                                        const StrandedWrites::LostKeyTest& is_lost) {
+                                        const KeyTest& has_moved, const LostFilter& keep_lost) {
   SavedState state;
   Status read = store.scan(Space::kMeta, kStateName, [&](ByteView name, ByteView value) {
     if (name == kStateName) state = decode_state(value);
@@ -53,7 +52,7 @@ Result<ImportSource> ImportSource::open(const BaseView& store, std::optional<Ver
     if (!is_missing) return true;
     const std::string row(name), key = key_of_row(row);
     const bool is_of_client = !key.empty() && !is_element(key);
-    if (is_of_client && is_lost && row == expiry_name(key)) expiry_rows.push_back(row);
+    if (is_of_client && keep_lost && row == expiry_name(key)) expiry_rows.push_back(row);
     if (is_element(row) && is_about_users(row)) {
       source.changes_users_ = true;
     } else if (is_of_client && has_moved && has_moved(key)) {
@@ -87,8 +86,16 @@ Result<ImportSource> ImportSource::open(const BaseView& store, std::optional<Ver
     }
   };
   for (const std::string& row : moved_rows) list(stranded.of(row, cell_of(row), is_known, scan));
+  std::vector<std::vector<Loss>> renewed;
+  std::size_t bytes = 0;
   for (const std::string& row : expiry_rows) {
-    list(stranded.renewed_contents(key_of_row(row), cell_of(row), is_known, scan, is_lost));
+    auto contents = stranded.renewed_contents(key_of_row(row), cell_of(row), is_known, scan);
+    for (const Loss& loss : contents) bytes += loss.bytes() + Loss::kFixedBytes;
+    if (!contents.empty()) renewed.push_back(std::move(contents));
+    if (bytes < kSyncSliceBytes && &row != &expiry_rows.back()) continue;
+    keep_lost(renewed);
+    for (std::vector<Loss>& lost : std::exchange(renewed, {})) list(std::move(lost));
+    bytes = 0;
   }
   if (!read) return std::unexpected(read.error());
   for (std::vector<std::string>* keys : {&source.keys_, &source.moved_keys_}) {

@@ -29,11 +29,12 @@ class ImportSource {
   // `store` must outlive the source. `held` is the version vector of the importing replica. Without
   // one, every write is missing that is not known to have reached all members.
   // The writes to a key that `has_moved` to another store become entries of the conflict log.
-  // So do the contents of a renewed key that `is_lost`.
+  // So do the renewed contents that `keep_lost` leaves in its argument, which has one list per key.
+  using LostFilter = std::function<void(std::vector<std::vector<Loss>>& keys)>;
   using KeyTest = std::function<bool(const std::string& key)>;
   static Result<ImportSource> open(const BaseView& store, std::optional<VersionVector> held,
                                    const KeyTest& has_moved = nullptr,
-                                   const StrandedWrites::LostKeyTest& is_lost = nullptr);
+                                   const LostFilter& keep_lost = nullptr);
 
   // The import is complete when a replica covers this vector.
   const VersionVector& writes() const { return state_.vector; }

@@ -10,7 +10,6 @@
 #include "ap/replica/moment.h"
 #include "ap/replica/unstamped_deletes.h"
 #include "ap/wire/packed.h"
-#include "core/util/hash.h"
 #include "core/util/limits.h"
 #include "crdt/sequence.h"
 #include "datatypes/counter_text.h"
@@ -67,22 +66,21 @@ bool has_only_late_elements(const RowScan& scan, const std::string& key,
 }  // namespace
 
 std::vector<Loss> StrandedWrites::renewed_contents(const std::string& key, const Cell& expiry,
-                                                   const KnownWrite& is_known, const RowScan& scan,
-                                                   const LostKeyTest& is_lost) const {
+                                                   const KnownWrite& is_known,
+                                                   const RowScan& scan) const {
   std::vector<Loss> out;
   NodeId writer;
   std::int64_t deadline = 0;
   for (const Sibling& one : expiry.siblings.all()) {
     if (!one.value || is_known(one.dot, false)) continue;
     const Moment time = decode_moment(*one.value);
-    if (!time.open() || time.lease != 0 || time.ms <= deadline) continue;
+    if (!time.open() || time.ms > kNever || time.ms <= deadline) continue;
     writer = one.dot.actor.node;
     deadline = time.ms;
   }
   if (!writer) return out;
-  // As for the rows of an initial snapshot, the ID derives from the row.
   const auto add = [&](ByteView row, std::string value) {
-    const Dot id{{writer, 0}, {2 + (xxh3(row) >> 12)}};
+    const Dot id{{writer, 0}, Books::sequence_of_row(row)};
     out.push_back({std::string(row),
                    {{now_, id}, false, std::move(value)},
                    {{now_, {}}, false, std::string(kMissedRenewal)}});
@@ -95,7 +93,7 @@ std::vector<Loss> StrandedWrites::renewed_contents(const std::string& key, const
       add(row, text_of(cell, row));
     return true;
   });
-  if (out.empty() || !is_lost(key, deadline)) return {};
+  if (out.empty()) return {};
   add(expiry_name(key), deadline < kNever ? std::to_string(deadline) : "");
   return out;
 }

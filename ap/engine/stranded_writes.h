@@ -29,12 +29,11 @@ class StrandedWrites {
   std::vector<Loss> of(const std::string& row, const Cell& stored, const KnownWrite& is_known,
                        const RowScan& scan);
 
-  // The older contents and the deadline of a key that a late write has renewed, if the cluster has
-  // expired it meanwhile. A delete looks the same there, so they go to the log and not to the data.
-  using LostKeyTest = std::function<bool(const std::string& key, std::int64_t deadline_ms)>;
+  // The older contents of a key whose TTL or lease a late write has renewed, and then its deadline.
+  // The cluster may have expired them. A delete looks the same there, so they go to the log and not
+  // to the data.
   std::vector<Loss> renewed_contents(const std::string& key, const Cell& expiry,
-                                     const KnownWrite& is_known, const RowScan& scan,
-                                     const LostKeyTest& is_lost) const;
+                                     const KnownWrite& is_known, const RowScan& scan) const;
 
  private:
   bool edits_older_list(const std::string& row, const Dot& write, const KnownWrite& is_known,

@@ -148,6 +148,8 @@ WriteFate Books::of_content(ByteView key) {
   return merges ? WriteFate::kMerged : WriteFate::kSurvived;
 }
 
+Sequence Books::sequence_of_row(ByteView row) { return {2 + (xxh3(row) >> 12)}; }
+
 void Books::lost(const std::string& key, const Cell& loser, const Cell& winner,
                  std::int64_t expires_ms) {
   // Both have removed a value that they had seen, and it is gone.
@@ -162,7 +164,7 @@ void Books::lost(const std::string& key, const Cell& loser, const Cell& winner,
   };
   Loss loss{key, side_of(without_marks(loser)), side_of(without_marks(winner)), expires_ms};
   // All rows of the initial snapshot share one dot. Each replica derives the same ID from the key.
-  if (is_beginning(loser.tag.dot)) loss.loser.tag.dot.sequence = {2 + (xxh3(key) >> 12)};
+  if (is_beginning(loser.tag.dot)) loss.loser.tag.dot.sequence = sequence_of_row(key);
   log_.add(loss);
 }
 

@@ -103,6 +103,8 @@ class Books {
   // Where the write of what stands under `key` now does: a register survives; but a value beside
   // others is a row of its own (datatypes/data_registers.h), and these merge.
   static WriteFate of_content(ByteView key);
+  // The sequence in the conflict log's ID of a row that has no write ID of its own.
+  static Sequence sequence_of_row(ByteView row);
 
   // `loser` and `winner` were concurrent and met here. The same loser counts once.
   void lost(const std::string& key, const Cell& loser, const Cell& winner,

@@ -8,7 +8,8 @@
 //   3 sync                            vector of the sender, vector covered afterwards,
 //                                     vector trimmed, horizon, list(b key,
 //                                     dot) of writes that the sender deleted and collected.
-//                                     The body is a chunk.
+//                                     The sequence 2^56 names a late addition to a remove-wins
+//                                     set, which older releases ignore. The body is a chunk.
 //   4 clean shutdown (valid only as the last record)
 //                                     actor, v last sequence, v incarnation
 //   5 state change                    actor, v 1 (provisional writes begin), 3 (rebuild ends),

@@ -312,7 +312,7 @@ void Rebuild::restore_slot(const std::string& key, const CounterSlot& slot, bool
   const bool is_exact = !collected && slot.actor.node == causal_.node();
   // A salvaged write has no causal context.
   const bool may_be_removed =
-      !now.live() && may_have_missed_removal(key, cells_.table(), cells_.books(), {}, true);
+      !now.live() && may_have_missed_removal(key, cells_.table(), cells_.books(), {});
   using enum LateWrite::Kind;
   const Verdict verdict =
       verdict_on({.kind = rest != 0 ? kIncrement : kPresence,

@@ -196,6 +196,7 @@ void RemoteApplier::apply(const SyncSlice& slice, const SliceContext& context) {
 
 // Removes one write from a cell. The sender has either deleted it, or it is stale.
 void RemoteApplier::drop(const std::string& key, const Dot& dot, bool sender_saw) {
+  if (dot.sequence == StaleWrites::kLateAddition) return stale_.discard_addition(key, dot.actor);
   const std::optional<Cell> cell = cells_.load(key);
   if (!cell) return;
   Cell rest = *cell;

@@ -24,6 +24,19 @@ bool is_partly_seen(const CounterSlot& slot, const BucketContext& seen) {
   return !slot.seen && !seen.covers(slot.dot()) && seen.covers(Dot{slot.actor, slot.begun});
 }
 
+bool append_if_removed(const std::string& key, const Counter& additions,
+                       const BucketContext& theirs, bool may_be_removed, KeyDots& out) {
+  const Verdict verdict =
+      verdict_on({.kind = LateWrite::Kind::kPresence, .may_be_removed = may_be_removed});
+  if (verdict != Verdict::kConflict) return false;
+  for (const CounterSlot& slot : additions.slots()) {
+    if (slot.live() && !theirs.covers(slot.dot())) {
+      out.emplace_back(key, Dot{slot.actor, StaleWrites::kLateAddition});
+    }
+  }
+  return true;
+}
+
 }  // namespace
 
 // A current actor needs no check, because of ap/replica/exposed_writes.h.
@@ -58,19 +71,12 @@ bool StaleWrites::is_late_addition(const std::string& key, const Counter& counte
   return found;
 }
 
-bool StaleWrites::queue_if_removed(const std::string& key, bool may_be_removed) {
-  const Verdict verdict =
-      verdict_on({.kind = LateWrite::Kind::kPresence, .may_be_removed = may_be_removed});
-  if (verdict == Verdict::kConflict) removed_additions_.push_back(key);
-  return verdict == Verdict::kConflict;
-}
-
 void StaleWrites::find_local_slots(const std::string& key, const Counter& counter,
                                    const Counter* other, const BucketContext& theirs,
                                    const SyncSlice& slice, const DeletedKeys& deleted,
                                    KeyDots& out) {
   if (!is_late_addition(key, counter, other, theirs, slice) ||
-      !queue_if_removed(key, may_have_missed_removal(key, deleted))) {
+      !append_if_removed(key, counter, theirs, may_have_missed_removal(key, deleted), out)) {
     find_slots(key, counter, other, theirs, out);
   }
 }
@@ -91,8 +97,10 @@ void StaleWrites::find_incoming(const SyncSlice& slice, KeyDots& out) {
     const std::optional<Cell> cell = cells_.load(state.key);
     const Counter* local = cell ? &cell->counter : nullptr;
     if (adds && is_late_addition(state.key, state.counter, local, seen, slice) &&
-        queue_if_removed(state.key, may_have_missed_removal(state.key, cells_.table(),
-                                                            cells_.books(), slice.vector, false))) {
+        append_if_removed(
+            state.key, state.counter, seen,
+            may_have_missed_removal(state.key, cells_.table(), cells_.books(), slice.vector),
+            out)) {
       continue;
     }
     // Only the first part of a sync may carry the sender's horizon, which then becomes the own one.
@@ -147,10 +155,20 @@ void StaleWrites::discard_slots(const std::string& key, Counter& counter, const 
   });
 }
 
+void StaleWrites::discard_addition(const std::string& key, const Actor& actor) {
+  if (journal_.replaying() && mutants::discard_not_replayed) return;
+  removed_additions_[key].insert(actor);
+}
+
 void StaleWrites::write_deletes() {
   std::size_t count = 0;
-  for (const std::string& key : std::exchange(removed_additions_, {})) {
-    if (!cells_.load(key).value_or(Cell()).live()) continue;
+  for (const auto& [key, actors] : std::exchange(removed_additions_, {})) {
+    const Cell cell = cells_.load(key).value_or(Cell());
+    // After WAL replay, a client may have added the element again.
+    const auto is_new = [&late = actors](const CounterSlot& slot) {
+      return slot.live() && !late.contains(slot.actor);
+    };
+    if (!cell.live() || std::ranges::any_of(cell.counter.slots(), is_new)) continue;
     writer_.discard_additions(key, causal_.next_dot());
     ++count;
   }

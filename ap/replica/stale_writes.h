@@ -20,20 +20,27 @@
 // because the amount that they reset is unknown. A slot without a sum, as in a set, stays present.
 //
 // An addition to a remove-wins set is merged and then discarded if it may have missed a removal
-// (ap/replica/unstamped_deletes.h).
+// (ap/replica/unstamped_deletes.h). The sync's WAL record names it, so that a crash between the two
+// steps does not keep it.
 #pragma once
 
+#include <map>
+#include <set>
 #include <string>
 #include <utility>
 #include <vector>
 
 #include "ap/replica/local_writer.h"
 #include "ap/replica/stability.h"
+#include "ap/wire/packed_parts.h"
 
 namespace capstan::ap {
 
 class StaleWrites {
  public:
+  // No write has this sequence. A dot with it stands for its actor's late addition.
+  static constexpr Sequence kLateAddition{kSequenceMax};
+
   StaleWrites(Journal& journal, const CausalState& causal, CellStore& cells,
               const ExposedWrites& exposed, const Stability& stability, LocalWriter& writer)
       : journal_(journal),
@@ -55,6 +62,7 @@ class StaleWrites {
   // These record the loss and queue a delete. The second removes the slots that `drops` names.
   void discard_register(const std::string& key, const LwwTag& tag, const std::string& value);
   void discard_slots(const std::string& key, Counter& counter, const KeyDots& drops);
+  void discard_addition(const std::string& key, const Actor& actor);
   void write_deletes();
 
  private:
@@ -62,7 +70,6 @@ class StaleWrites {
                          const BucketContext& theirs, KeyDots& out);
   bool is_late_addition(const std::string& key, const Counter& counter, const Counter* other,
                         const BucketContext& theirs, const SyncSlice& slice) const;
-  bool queue_if_removed(const std::string& key, bool may_be_removed);
   bool undoes_delete(const LwwTag& write, Stamp deleted_until) const;
   void log_loss(const std::string& key, const LwwTag& tag, const std::string& value);
 
@@ -74,7 +81,7 @@ class StaleWrites {
   LocalWriter& writer_;
   // A slot without an actor stands for the register.
   std::vector<std::pair<std::string, CounterSlot>> deletes_;
-  std::vector<std::string> removed_additions_;
+  std::map<std::string, std::set<Actor>> removed_additions_;
 };
 
 }  // namespace capstan::ap

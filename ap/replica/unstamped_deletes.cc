@@ -48,7 +48,7 @@ Dot delete_before_restart(const RowScan& scan, const std::string& row) {
 }
 
 bool may_have_missed_removal(const std::string& row, const Table& table, const Books& books,
-                             const VersionVector& seen, bool listed_only) {
+                             const VersionVector& seen) {
   const std::optional<data::Markers> markers = data::markers_of(row);
   if (!markers) return false;
   const auto is_unseen_end = [&](const Sibling& one) {
@@ -56,8 +56,9 @@ bool may_have_missed_removal(const std::string& row, const Table& table, const B
   };
   const auto is_missed = [&](const std::string& prefix) {
     const Dot collected = CollectedDeletes::dot_of(scan_of(table), prefix);
-    bool found =
-        collected ? !seen.covers(collected) : books.deletes().until(prefix, listed_only) != Stamp();
+    bool found = collected
+                     ? !seen.covers(collected)
+                     : books.deletes().until(prefix, mutants::unlisted_removal_ignored) != Stamp();
     table.scan(Space::kCell, prefix, end_of_prefix(prefix), [&](ByteView, ByteView bytes) {
       found = found || std::ranges::any_of(decode_cell(bytes).siblings.all(), is_unseen_end);
       return !found;

@@ -23,9 +23,9 @@ Dot delete_before_restart(const RowScan& scan, const std::string& row);
 
 // Whether `row` is an addition to a remove-wins set that may be concurrent with a removal whose
 // marker has ended. An addition has no timestamp, so only the writer's causal context, `seen`, can
-// rule that out. For `listed_only`, see DeletedKeys::until().
+// rule that out.
 bool may_have_missed_removal(const std::string& row, const Table& table, const Books& books,
-                             const VersionVector& seen, bool listed_only);
+                             const VersionVector& seen);
 // The same, by the list of a peer, which has no dots.
 bool may_have_missed_removal(const std::string& row, const DeletedKeys& theirs);
 

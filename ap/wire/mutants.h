@@ -96,6 +96,8 @@ CAPSTAN_AP_MUTANT(copied_conflicts_unlogged);  // a crash loses the copied entri
 CAPSTAN_AP_MUTANT(conflicts_left_behind);      // a member leaves before its entries are copied
 CAPSTAN_AP_MUTANT(hidden_increment_unlisted);  // an increment of a non-numeric value has no entry
 CAPSTAN_AP_MUTANT(removal_forgotten);          // a late addition beats a collected removal
+CAPSTAN_AP_MUTANT(discard_not_replayed);       // a crash during its merge keeps a late addition
+CAPSTAN_AP_MUTANT(unlisted_removal_ignored);   // it beats a removal that has left the list
 CAPSTAN_AP_MUTANT(counter_delete_forgotten);   // an increment hides a late delete from the log
 
 #undef CAPSTAN_AP_MUTANT

@@ -201,7 +201,8 @@ std::expected<Wait, Refusal> KeyspaceLog::wait_for(const Request& request) {
   };
   const bool changes = std::holds_alternative<KeyspaceRequest>(request.body);
   const char* why = changes ? " has not yet formed the Raft group that manages keyspaces. "
-                              "Nothing changed; retry when every member is reachable."
+                              "No keyspace changed, but the members go on forming the group. "
+                              "Retry when every member is reachable."
                             : " has not loaded the keyspace list yet. Not applied; retry "
                               "or use another node.";
   const Refusal timeout{Reason::kRecovering, "refused: " + config_.name + why};

@@ -4,9 +4,11 @@
 
 #include <algorithm>
 #include <string>
+#include <utility>
 #include <vector>
 
 #include "ap/engine/account_replies.h"
+#include "cli/lost_renewals.h"
 #include "cli/misrouted_restore.h"
 #include "tests/ap/engine/late_write_scenarios.h"
 
@@ -102,6 +104,30 @@ void check_restores(const RestoreFamily& family, const std::string& start, std::
   }
 }
 
+// Restores the renewed contents of the key @ on node 1. Returns the number of entries.
+std::size_t restore_renewed(EngineWorld& world, const FormerStore& store) {
+  const auto read = [&](std::vector<DataRequest> queries) {
+    std::vector<DataResult> results;
+    results.reserve(queries.size());
+    for (DataRequest& query : queries) results.push_back(world.run_data(1, std::move(query.args)));
+    return results;
+  };
+  const auto keep_lost = [&](std::vector<std::vector<Loss>>& keys) {
+    node::keep_lost_renewals(keys, world.true_time() / kMillisecond, read);
+  };
+  std::vector<Conflict> entries;
+  for (const Loss& loss : store.stranded(world, 1, keep_lost)) {
+    if (loss.winner.value != kMissedRenewal) continue;
+    entries.push_back(conflict_of(0, loss));
+    CHECK(node::are_restored_together(entries.front(), entries.back()));
+  }
+  for (const DataRequest& command :
+       node::commands_of(entries, std::stoll(redis(world, 1, "pexpiretime @")))) {
+    world.get(1, TxnRequest{{}, {{command}}, {}, true});
+  }
+  return entries.size();
+}
+
 }  // namespace
 
 TEST_CASE("restore: every pair of late writes gives the writer's value") {
@@ -129,20 +155,55 @@ TEST_CASE("restore: a key returns that has expired although a former member had 
         };
         const std::string expected = read(0);
         const FormerStore store(world, 0);
+        CHECK(restore_renewed(world, store) == 0);  // the cluster still has it
         replace_disk_of(world, 0);
-        std::vector<Conflict> entries;
-        for (const Loss& loss : store.stranded(world, 1)) {
-          if (loss.winner.value == kMissedRenewal) entries.push_back(conflict_of(0, loss));
-        }
-        REQUIRE(!entries.empty());
-        CHECK(node::are_restored_together(entries.front(), entries.back()));
-        for (const DataRequest& command : node::commands_of(entries)) {
-          world.get(1, TxnRequest{{}, {{command}}, {}, true});
-        }
+        CHECK(restore_renewed(world, store) > 0);
         CHECK(read(1) == expected);
       }
     }
   }
+}
+
+TEST_CASE("restore: renewed elements join a key that was created again, with the later deadline") {
+  const std::vector<std::vector<std::string>> cases = {
+      {"hset @ f 1 g 1", "hset @ g 2 h 2", "hgetall @", "f 1 g 2 h 2"},
+      {"sadd @ a b", "sadd @ b c", "smembers @", "a b c"},
+      {"zadd @ 0 a 1 b", "zadd @ 0 b", "zrange @ 0 0", "a"},
+      {"rw.add @ a", "rw.add @ b", "rw.members @", "a b"},
+      {"rpush @ a b c", "rpush @ d", "llen @", "4"},
+      {R"(json.set @ $ {"a":1})", R"(json.set @ $ {"b":2})", "json.get @", R"({"a":1,"b":2})"}};
+  for (const auto& row : cases) {
+    for (const int ttl : {-1, 100, 20000}) {
+      INFO(row[0], ", TTL ", ttl);
+      EngineWorld world(3);
+      redis(world, 1, row[0] + "; pexpire @ 4000");
+      isolate_first(world);
+      redis(world, 0, "pexpire @ 9000000");
+      const FormerStore store(world, 0);
+      replace_disk_of(world, 0);
+      redis(world, 1, row[1]);
+      if (ttl > 0) redis(world, 1, "pexpire @ " + std::to_string(ttl * 1000));
+      restore_renewed(world, store);
+      CHECK(redis(world, 1, row[2]) == row[3]);
+      const int left = std::stoi(redis(world, 1, "pttl @"));
+      CHECK((ttl < 0 ? left == -1 : left / 1000 > std::max(ttl, 9000) - 20));
+    }
+  }
+}
+
+TEST_CASE("restore: a key returns whose lease a former member had renewed") {
+  EngineWorld world(3);
+  world.get(1, LeaseGrantRequest{.ttl = 10, .id = 7});
+  world.get(1, PutRequest{.key = "@", .value = "v", .lease = 7});
+  isolate_first(world);
+  world.run(6 * kSecondTicks);
+  world.get(0, LeaseKeepAliveRequest{7});
+  const std::string deadline = redis(world, 0, "pexpiretime @");
+  const FormerStore store(world, 0);
+  replace_disk_of(world, 0);
+  REQUIRE(redis(world, 1, "get @") == "nil");
+  CHECK(restore_renewed(world, store) == 2);
+  CHECK(redis(world, 1, "get @; pexpiretime @") == "v; " + deadline);
 }
 
 }  // namespace capstan::ap::test

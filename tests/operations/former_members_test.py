@@ -75,16 +75,19 @@ def import_merges_each_write_once(cluster, placement, how):
 def import_lists_a_renewed_key_that_has_expired(cluster, placement):
     n1, _, n3 = cluster.nodes
     prefix = placement.prefix
-    run(n1, prefix, "HSET @h a 1 b 2; EXPIRE @h 900")
+    fields = " ".join(f"f{i} 1" for i in range(600))  # several requests look for them
+    run(n1, prefix, f"HSET @h a 1 b 1 {fields}; EXPIRE @h 900; SET @kept v EX 900")
     isolate(cluster, n3)
-    run(n3, prefix, "EXPIRE @h 9000")
+    run(n3, prefix, "EXPIRE @h 9000; EXPIRE @kept 9000")
     directory = give_up(cluster, n3, "replaced")
     run(n1, prefix, "PEXPIRE @h 1")
-    eventually_equal(lambda: n1.redis("DBSIZE"), 0)
-    assert_equal(imported(n1, directory, placement), ("ok", 1))
+    eventually_equal(lambda: n1.redis("DBSIZE"), 1)
+    run(n1, prefix, "HSET @h b 2; EXPIRE @h 900")
+    assert_equal(imported(n1, directory, placement), ("ok", 2))
     lost = json.loads(n1.cli("conflicts", "--json").stdout)["conflicts"]
+    assert_equal(len(lost), 602)  # with the field a and the deadline
     n1.cli("restore", lost[0]["loser_id"])
-    assert_equal(n1.redis("HGETALL", prefix + "h"), ["a", "1", "b", "2"])
+    assert_equal(run(n1, prefix, "HMGET @h a b; HLEN @h"), [["1", "2"], 602])
     assert 8000 < n1.redis("TTL", prefix + "h") <= 9000
 
 

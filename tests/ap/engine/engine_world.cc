@@ -78,6 +78,7 @@ void EngineWorld::start(std::size_t i) {
   config.checkpoint_interval = kSecond;
   config.memtable_bytes_max = memtable_bytes_max_;
   config.seed = i;
+  config.sync_deleted_keys = sync_deleted_keys;
   config.cluster_version = [this] { return cluster_version; };
   node.clocks = ClockOffsets();
   config.clocks = &node.clocks;

@@ -81,6 +81,7 @@ class EngineWorld {
   StatusResult status(std::size_t node);
   std::uint64_t frames() const { return frames_sent_; }
   ClusterVersion cluster_version = ClusterVersion::kNewest;
+  std::size_t sync_deleted_keys = kCollectedDeletesMax;  // from each node's next start
   // Called with each message that is sent.
   std::function<void(std::size_t from, const Message& message)> on_send;
 

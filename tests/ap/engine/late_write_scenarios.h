@@ -43,7 +43,8 @@ class FormerStore {
   }
 
   // The entries of the conflict log that an import adds if all keys have moved.
-  std::vector<Loss> stranded(EngineWorld& world, std::size_t to) const {
+  std::vector<Loss> stranded(EngineWorld& world, std::size_t to,
+                             const ImportSource::LostFilter& keep_lost = nullptr) const {
     const Reply state = world.get(to, ImportRequest{});
     Reader held(std::get<ImportResult>(state.body).held);
     std::string bytes;
@@ -52,10 +53,7 @@ class FormerStore {
       return true;
     };
     const auto has_moved = [](const std::string&) { return true; };
-    const auto is_lost = [&](const std::string& key, std::int64_t) {
-      return redis(world, to, "exists " + key) == "0";
-    };
-    REQUIRE(ImportSource::open(*view_, read_vector(held), has_moved, is_lost)
+    REQUIRE(ImportSource::open(*view_, read_vector(held), has_moved, keep_lost)
                 ->each_conflict_request(1, keep));
     return unpack_losses(bytes).value_or(std::vector<Loss>());
   }
@@ -105,8 +103,11 @@ inline void bring_back(EngineWorld& world, WayBack way, const FormerStore& store
   world.run(5 * kSecondTicks);
 }
 
-inline std::string late_addition_meets_removal(WayBack way) {
+// `listed` is the number of collected deletes that a new disk learns by name.
+inline std::string late_addition_meets_removal(WayBack way,
+                                               std::size_t listed = kCollectedDeletesMax) {
   EngineWorld world(3);
+  world.sync_deleted_keys = listed;
   redis(world, 0, "rw.add k m");
   isolate_first(world);
   redis(world, 0, "rw.add k m n");
@@ -119,11 +120,43 @@ inline std::string late_addition_meets_removal(WayBack way) {
   bring_back(world, way, store, copy);
   for (std::size_t node = 0; node < 3; ++node) {
     const std::string members = redis(world, node, "rw.members k");
-    if (members != "n") return "the set has " + members;
+    if (members != "n" && (listed > 0 || members != "nil")) return "the set has " + members;
     const Reply log = world.get(node, ConflictsRequest{});
-    if (std::get<ConflictsResult>(log.body).total != 1) return "the addition is not listed once";
+    if (std::get<ConflictsResult>(log.body).total != (members == "nil" ? 2 : 1)) {
+      return "a discarded addition is not listed once";
+    }
   }
   return "";
+}
+
+// The importing node crashes after each WAL record of the import, and of a new addition.
+inline std::string crash_while_late_addition_merges() {
+  for (std::size_t kept = 0;; ++kept) {
+    EngineWorld world(3);
+    isolate_first(world);
+    redis(world, 0, "rw.add k m");
+    const FormerStore store(world, 0);
+    replace_disk_of(world, 0);
+    redis(world, 1, "rw.rem k m");
+    world.run(5 * kSecondTicks);
+    world.cut({{1}, {0, 2}});
+    world.hold_checkpoints(1, true);
+    const std::size_t records = world.back_up(1).log.size() + kept;
+    REQUIRE(store.import(world, 1) == Reason::kNone);
+    REQUIRE(redis(world, 1, "rw.add k m") == "1");
+    world.crash(1);
+    auto disk = world.back_up(1);
+    const bool is_complete = records == disk.log.size();
+    disk.log.resize(records);
+    world.restore(1, disk);
+    world.heal();
+    world.start(1);
+    world.run(3 * kSecondTicks);
+    if ((redis(world, 2, "rw.has k m") == "1") != is_complete) {
+      return "the set is wrong after " + std::to_string(kept) + " records";
+    }
+    if (is_complete) return "";
+  }
 }
 
 inline std::string moved_counter_restarts() {

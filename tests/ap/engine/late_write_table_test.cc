@@ -101,7 +101,12 @@ TEST_CASE("late writes: every origin gets the same verdict") {
 TEST_CASE("late writes: a removal wins over a repeated addition, on new disks too") {
   for (const WayBack way : {WayBack::kOldCopy, WayBack::kSalvage, WayBack::kImport}) {
     CHECK(late_addition_meets_removal(way) == "");
+    CHECK(late_addition_meets_removal(way, 0) == "");
   }
+}
+
+TEST_CASE("late writes: a crash at any point of the merge does not keep a removed addition") {
+  CHECK(crash_while_late_addition_merges() == "");
 }
 
 TEST_CASE("late writes: an addition that has seen the removal stays") {
