@@ -4,6 +4,7 @@
 #include <cstdlib>
 #include <vector>
 
+#include "ap/replica/expiry_mark.h"
 #include "ap/replica/log_record.h"
 #include "ap/replica/moment.h"
 #include "ap/wire/mutants.h"
@@ -39,6 +40,12 @@ void TimestampRepair::rewrite_exposed(const Beat& beat) {
 
 void TimestampRepair::restamp(const std::string& key, const Cell& cell,
                               std::optional<Stamp> stamp) {
+  // The new dot would escape a seal that is still removing the rows of a collection.
+  if (owner_of(key) != key && cells_.expiries().any() && !mutants::correction_revives &&
+      sealed_part(applicable_moments(cells_.table(), owner_of(key)), cell, false).has_register) {
+    writer_.write(key, std::nullopt, {.resets_counter = false, .stamp = stamp});
+    return;
+  }
   writer_.move_expiry(key, cell.tag.dot, writer_.rewrite(key, cell, stamp));
 }
 

@@ -99,6 +99,7 @@ TEST_CASE("mutants: every broken rule of the replica is caught") {
       {&mutants::contacts_kept, contacts_are_removed},
       {&mutants::forgotten_member_ignored, [] { return configured_peers_are_replaced(2); }},
       {&mutants::forgotten_member_ignored, [] { return configured_peers_are_replaced(3); }},
+      {&mutants::correction_revives, [] { return correction_meets_removal("hset", "del k", 3600); }},
       {&mutants::salvage_by_timestamp, salvage_follows_clock_correction},
       {&mutants::horizon_sent_first, [] { return old_copy_pulls_first(ClusterVersion::k3); }},
       {&mutants::deleted_keys_unsent, [] { return late_writes_return(WayBack::kSalvage, 0); }},

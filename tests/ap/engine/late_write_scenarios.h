@@ -265,6 +265,29 @@ inline std::string import_from_wrong_clock() {
   return store.import(world, 1) == Reason::kInvalid && !world.read(1, "k") ? "" : "it is accepted";
 }
 
+// A node with a wrong clock fills a collection, and removes it in the background. It corrects the
+// timestamps before the rows are gone.
+inline std::string correction_meets_removal(const std::string& fill, const std::string& removal,
+                                            int clock_error_seconds) {
+  EngineWorld world(3);
+  isolate_first(world);
+  world.crash(0);
+  world.set_clock_error(0, clock_error_seconds * kSecond);
+  world.start(0);
+  std::vector<std::string> words{fill, "k"};
+  for (int i = 0; i < 2400; ++i) words.push_back(std::to_string(i));
+  world.run_data(0, words);
+  redis(world, 0, removal);
+  const std::string read = "type k; hlen k; zcard k; scard k; llen k";
+  const std::string expected = redis(world, 0, read);
+  world.heal();
+  world.run(4 * kSecondTicks);
+  for (std::size_t node = 0; node < 3; ++node) {
+    if (std::string state = redis(world, node, read); state != expected) return state;
+  }
+  return "";
+}
+
 inline std::string import_is_abandoned() {
   EngineWorld world(3);
   isolate_first(world);

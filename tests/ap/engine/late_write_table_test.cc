@@ -109,6 +109,18 @@ TEST_CASE("late writes: a crash at any point of the merge does not keep a remove
   CHECK(crash_while_late_addition_merges() == "");
 }
 
+TEST_CASE("late writes: a timestamp correction does not undo the removal of a large collection") {
+  for (const std::string fill : {"hset", "zadd", "sadd", "rpush"}) {
+    for (const int error : {3600, -3600}) {
+      const std::string again = "del k; " + fill + " k 1 2";
+      for (const std::string removal : {"del k", "pexpire k 0", "set k v; del k", again.c_str()}) {
+        INFO(fill, ", ", removal, ", clock error ", error);
+        CHECK(correction_meets_removal(fill, removal, error) == "");
+      }
+    }
+  }
+}
+
 TEST_CASE("late writes: an addition that has seen the removal stays") {
   for (const std::string removal : {"rw.rem k m", "rw.clear k"}) {
     for (const bool is_imported : {false, true}) {
