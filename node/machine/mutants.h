@@ -18,6 +18,7 @@ CAPSTAN_NODE_MUTANT(backup_ignores_merge);       // a backup times out while a s
 CAPSTAN_NODE_MUTANT(leaving_leader_stays);       // a leader keeps its office during its handover
 CAPSTAN_NODE_MUTANT(log_founder_removed);        // the only voter of a new keyspace log is removed
 CAPSTAN_NODE_MUTANT(unfilled_part_reported);     // a replica that is being rebuilt confirms a fence
+CAPSTAN_NODE_MUTANT(provisional_part_reported);  // so does one that may still correct its writes
 CAPSTAN_NODE_MUTANT(cp_session_ignored);         // a CP read does not wait for the token's revision
 CAPSTAN_NODE_MUTANT(token_not_advanced);         // a reply returns the token of its request
 CAPSTAN_NODE_MUTANT(default_fence_ignored);      // the founding group serves reads behind a fence

@@ -33,6 +33,8 @@ std::optional<CopyReport> PartCopy::advance(const KeyspaceRule& rule, const cp::
   if ((group.filling() || group.keeps_back()) && !mutants::unfilled_part_reported) {
     return std::nullopt;
   }
+  // So would the corrections of writes that were made with an unverified clock.
+  if (group.fingerprint().provisional && !mutants::provisional_part_reported) return std::nullopt;
   if (!stopped_) stopped_ = group.vector();
   const VersionVector& durable = group.durable_vector();
   if (!durable.covers(*stopped_)) return std::nullopt;

@@ -139,6 +139,7 @@ TEST_CASE("cluster mutants: a displaced actor takes a new incarnation") {
 
 TEST_CASE("cluster mutants: a replica with salvaged writes confirms no fence") {
   check_scenario_catches(node::mutants::unfilled_part_reported, keys_leave_during_salvage);
+  check_scenario_catches(node::mutants::provisional_part_reported, keys_leave_before_correction);
 }
 
 TEST_CASE("cluster mutants: a stopping member follows a switch that excludes it") {

@@ -165,6 +165,41 @@ inline std::string keys_leave_during_salvage() {
   return world.has_key(leader, "k/a") ? "" : "the salvaged key is lost";
 }
 
+// The same move reaches a replica that has yet to correct the timestamp of an earlier start's
+// write.
+inline std::string keys_leave_before_correction() {
+  using enum KeyspaceRequest::Action;
+  QuietCluster world(Mode::kAp);
+  REQUIRE(world.insist(0, QuietCluster::change(kCreate, "first/", Mode::kCp)));
+  REQUIRE(world.reaches_mode(0, "first/", Mode::kCp));
+  world.cluster.wait(2 * kSecond);
+  const int leader = world.leader(), victim = (leader + 1) % 3;
+  REQUIRE(leader >= 0);
+  SimNode& node = world.cluster.node(victim);
+  world.set_links(victim, &Network::block);
+  node.crash(false);
+  node.shift_wall(3600 * kSecond);
+  node.start();
+  REQUIRE(world.insist(victim, PutRequest{.key = "k/a", .value = "v"}));
+  node.crash(false);
+  world.set_links(victim, &Network::unblock);
+  world.cluster.net->drop = [&](int from, int to, const node::PeerMessage& message) {
+    const auto* gossip = std::get_if<ap::Message>(&message);
+    return (from == victim || to == victim) && gossip != nullptr &&
+           std::holds_alternative<ap::Beat>(gossip->body);
+  };
+  node.start();
+  world.cluster.wait(300 * kMillisecond);
+  REQUIRE(world.insist(leader, QuietCluster::change(kCreate, "k/", Mode::kCp)));
+  world.cluster.wait(100 * kMillisecond);
+  world.cluster.net->drop = nullptr;
+  if (!world.reaches_mode(leader, "k/", Mode::kCp)) return "the switch does not end";
+  world.cluster.wait(3 * kSecond);
+  if (!world.has_key(leader, "k/a")) return "the key is lost";
+  const auto log = world.cluster.ask(leader, ConflictsRequest{}, kSecond);
+  return log && std::get<ConflictsResult>(log->body).total == 0 ? "" : "the write counts as lost";
+}
+
 // A member stops gracefully with an AP write that no peer has, and its disk is then replaced. A
 // switch to CP mode excludes it. The member begins to stop either before the switch, or while the
 // last step of the switch is delayed. Only in the second case do its peers still receive the write.

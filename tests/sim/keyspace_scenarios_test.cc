@@ -68,6 +68,10 @@ TEST_CASE("keyspaces: a salvaged key moves into a new CP keyspace") {
   CHECK(keys_leave_during_salvage() == "");
 }
 
+TEST_CASE("keyspaces: a timestamp correction during a move is no misrouted write") {
+  CHECK(keys_leave_before_correction() == "");
+}
+
 TEST_CASE("keyspaces: a member that stops during a switch without it loses no write") {
   CHECK(excluded_member_stops(false) == "");
   CHECK(excluded_member_stops(true) == "");
