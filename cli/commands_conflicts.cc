@@ -91,7 +91,7 @@ int conflicts_command(Cli& cli) {
   if (std::ranges::any_of(shown, misrouted)) {
     cli.talk(
         "(a misrouted write was accepted by a node that did not know its keyspace; capstan restore "
-        "ID repeats all such writes to that key, so run it once per key)");
+        "ID repeats all misrouted or all renewed entries of that key, so run it once per key)");
   } else if (std::ranges::any_of(shown, [](const auto* one) { return !is_element(one->key); })) {
     cli.talk("(capstan restore ID reapplies a lost write as a new write)");
   }
@@ -130,7 +130,7 @@ int repeat_writes(Cli& cli, const std::vector<Conflict>& writes) {
   }
   OrExit<std::int64_t> deadline = -2;
   if (std::ranges::any_of(writes, &Conflict::loser_deletes) ||
-      writes.front().winner_value == ap::kMissedRenewal) {
+      is_renewed(writes.front())) {
     deadline = read_deadline(cli, key_of_row(writes.front().key));
   }
   if (!deadline) return deadline.error();

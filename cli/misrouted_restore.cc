@@ -125,7 +125,10 @@ RedisWords command_of_row(const std::string& key, const Conflict& write) {
   if (write.loser_deletes) return delete_command(key, write);
   const std::string& value = write.loser_value;
   const bool adds = is_lost_increment(write);
-  const std::string incr = whole_number(value) ? "incrby" : "incrbyfloat";
+  // INCRBY would refuse a counter that has restarted with a fraction.
+  constexpr std::size_t kExactFloatDigits = 15;
+  const bool may_have_fraction = is_renewed(write) && value.size() <= kExactFloatDigits;
+  const std::string incr = whole_number(value) && !may_have_fraction ? "incrby" : "incrbyfloat";
   if (!is_element(write.key)) return {adds ? incr : "set", key, value};
   if (is_ttl_write(write)) return {};
   if (is_expiry(write.key)) {
@@ -201,9 +204,14 @@ std::string json_path_of(ByteView element) {
 }
 
 bool is_misrouted(const Conflict& conflict) {
-  return conflict.winner_id.empty() && (conflict.winner_value == ap::kMisroutedWrite ||
-                                        conflict.winner_value == ap::kMisroutedIncrement ||
-                                        conflict.winner_value == ap::kMissedRenewal);
+  return conflict.winner_id.empty() &&
+         (conflict.winner_value == ap::kMisroutedWrite ||
+          conflict.winner_value == ap::kMisroutedIncrement || is_renewed(conflict));
+}
+
+bool is_renewed(const Conflict& conflict) {
+  return conflict.winner_id.empty() && (conflict.winner_value == ap::kMissedRenewal ||
+                                        conflict.winner_value == ap::kRenewedAmount);
 }
 
 bool is_list_edit(const Conflict& conflict) {
@@ -213,7 +221,10 @@ bool is_list_edit(const Conflict& conflict) {
 // A counter slot has no timestamp (ap/replica/rebuild.h, ap/replica/stale_writes.h). Neither has a
 // value from a mode switch or a restore, whose incarnation is 0.
 bool is_lost_increment(const Conflict& conflict) {
-  if (is_misrouted(conflict)) return conflict.winner_value == ap::kMisroutedIncrement;
+  if (is_misrouted(conflict)) {
+    return conflict.winner_value == ap::kMisroutedIncrement ||
+           conflict.winner_value == ap::kRenewedAmount;
+  }
   const std::string actor = conflict.loser_id.substr(0, conflict.loser_id.rfind(':'));
   return conflict.loser_wall == 0 && !conflict.loser_deletes && !actor.ends_with(":0");
 }
@@ -256,7 +267,12 @@ std::vector<DataRequest> commands_of(std::vector<Conflict> writes, std::int64_t 
   written.clear();
   const std::string context = removed_siblings(writes);
   const auto first = std::ranges::find_if(writes, adds_to_list);
-  const auto last = std::find_if_not(first, writes.end(), is_at_head);
+  auto last = std::find_if_not(first, writes.end(), is_at_head);
+  // Renewed elements are the oldest of their list, so they return opposite the end that grows.
+  if (is_renewed(writes.front())) {
+    const auto end = std::find_if_not(first, writes.end(), adds_to_list);
+    last = last - first > end - last ? first : end;
+  }
   std::reverse(first, last);
   for (auto at = writes.begin(); at != writes.end(); ++at) {
     if (at >= first && at < last) {
@@ -268,9 +284,9 @@ std::vector<DataRequest> commands_of(std::vector<Conflict> writes, std::int64_t 
   }
   add_sketch_commands(key, writes, commands);
   if (auto deadline = deadline_of(writes)) {
-    // A renewal must not shorten the life of a key that was created again.
-    if (writes.front().winner_value == ap::kMissedRenewal) {
-      if (current_deadline == -1) return commands;
+    // A renewal must not shorten the life of a collection that was created again.
+    if (is_renewed(writes.front())) {
+      if (current_deadline == -1 && is_element(writes.front().key)) return commands;
       deadline = std::max(*deadline, current_deadline);
     }
     commands.push_back({{"pexpireat", key, std::to_string(*deadline)}});

@@ -15,6 +15,8 @@ namespace capstan::node {
 std::string json_path_of(ByteView element);
 
 bool is_misrouted(const Conflict& conflict);
+// Whether it holds older contents of a key that a former member has renewed.
+bool is_renewed(const Conflict& conflict);
 // Whether it has changed a moved list at a place that cannot be found again.
 bool is_list_edit(const Conflict& conflict);
 // Whether the lost value is an amount that was added to a counter.

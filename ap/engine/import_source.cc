@@ -90,7 +90,14 @@ Result<ImportSource> ImportSource::open(const BaseView& store, std::optional<Ver
   std::size_t bytes = 0;
   for (const std::string& row : expiry_rows) {
     auto contents = stranded.renewed_contents(key_of_row(row), cell_of(row), is_known, scan);
-    for (const Loss& loss : contents) bytes += loss.bytes() + Loss::kFixedBytes;
+    for (Loss& loss : contents) {
+      bytes += loss.bytes() + Loss::kFixedBytes;
+      // Only the importing replica can tell whether its counter still includes this amount.
+      if (loss.winner.tag.dot && !(has_moved && has_moved(key_of_row(row)))) {
+        source.moved_.emplace_back(loss).winner.value = kRenewedAmount;
+      }
+      loss.winner.tag.dot = {};
+    }
     if (!contents.empty()) renewed.push_back(std::move(contents));
     if (bytes < kSyncSliceBytes && &row != &expiry_rows.back()) continue;
     keep_lost(renewed);

@@ -4,7 +4,8 @@
 // The requests carry the sync that the node would have served. A write therefore keeps its ID and
 // its timestamp, merges as it would after a partition, and cannot be applied twice.
 //
-// Memory: the names of the missing rows, the writes to moved keys, and one slice.
+// Memory: the names of the missing rows, the writes to moved keys, the renewed numbers, and one
+// slice.
 #pragma once
 
 #include <array>

@@ -3,6 +3,8 @@
 #include <algorithm>
 #include <utility>
 
+#include "ap/engine/stranded_writes.h"
+#include "ap/replica/expiry_mark.h"
 #include "ap/wire/mutants.h"
 #include "ap/wire/packed.h"
 #include "core/util/limits.h"
@@ -35,7 +37,17 @@ std::optional<Refusal> Importer::take_conflicts(const std::string& chunk) {
   if (replica_.cluster_version() < ClusterVersion::k4) return import_needs_upgrade();
   std::optional<std::vector<Loss>> losses = unpack_losses(chunk);
   if (!losses) return import_malformed();
-  replica_.conflicts().adopt(*std::move(losses));
+  std::vector<Loss> lost;
+  for (Loss& loss : *losses) {
+    if (loss.winner.tag.dot && loss.loser.tag.dot.actor.incarnation == 0 &&
+        loss.winner.value == kRenewedAmount) {
+      const Cell cell = without_marks(replica_.load(loss.key).value_or(Cell()));
+      const Dot write = std::exchange(loss.winner.tag.dot, {});
+      if (!has_restarted(cell, write) || mutants::renewed_amount_unlisted) continue;
+    }
+    lost.push_back(std::move(loss));
+  }
+  replica_.conflicts().adopt(std::move(lost));
   return std::nullopt;
 }
 

@@ -63,7 +63,20 @@ bool has_only_late_elements(const RowScan& scan, const std::string& key,
   return is_late;
 }
 
+bool takes_increments(ByteView row, const std::string& value) {
+  const DataType type = is_element(row) ? collection_of(row).type : DataType::kHash;
+  return type == DataType::kSortedSet ||
+         (type == DataType::kHash && data::exact_value(value, CounterKind::kFloat));
+}
+
 }  // namespace
+
+bool has_restarted(const Cell& cell, const Dot& write) {
+  const CounterSlot* slot = cell.counter.find(write.actor);
+  const bool counts_it = slot != nullptr && slot->begun <= write.sequence &&
+                         slot->seen < write.sequence && write.sequence <= slot->last;
+  return cell.counter.live() && !content_of(cell) && !counts_it;
+}
 
 std::vector<Loss> StrandedWrites::renewed_contents(const std::string& key, const Cell& expiry,
                                                    const KnownWrite& is_known,
@@ -87,10 +100,18 @@ std::vector<Loss> StrandedWrites::renewed_contents(const std::string& key, const
   };
   each_live_row(scan, key, [&](ByteView row, const Cell& stored) {
     Cell cell = without_marks(stored);
+    const bool is_counter = cell.counter.live();
     cell.counter.drop([&](const CounterSlot& slot) { return !is_known(slot.dot(), true); });
     const Dot& write = cell.tag.dot;
-    if (cell.live() && (is_beginning(write) || is_known(write, false)))
-      add(row, text_of(cell, row));
+    if (!cell.live() || (!is_beginning(write) && !is_known(write, false))) return true;
+    add(row, text_of(cell, row));
+    if (!takes_increments(row, out.back().loser.value)) return true;
+    Loss::Side& cause = out.back().winner;
+    if (is_counter) cause.value = kRenewedAmount;
+    cause.tag.dot = write;
+    for (const CounterSlot& slot : cell.counter.slots()) {
+      if (slot.live() && !content_of(cell)) cause.tag.dot = slot.dot();
+    }
     return true;
   });
   if (out.empty()) return {};

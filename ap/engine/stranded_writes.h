@@ -31,7 +31,7 @@ class StrandedWrites {
 
   // The older contents of a key whose TTL or lease a late write has renewed, and then its deadline.
   // The cluster may have expired them. A delete looks the same there, so they go to the log and not
-  // to the data.
+  // to the data. The winner of a number has the dot of one of its writes, for has_restarted().
   std::vector<Loss> renewed_contents(const std::string& key, const Cell& expiry,
                                      const KnownWrite& is_known, const RowScan& scan) const;
 
@@ -43,6 +43,9 @@ class StrandedWrites {
   // The latest list, and its first and last element that no late write has inserted.
   std::string list_, first_older_, last_older_;
 };
+
+// Whether `cell` is a counter that has started again without `write`.
+bool has_restarted(const Cell& cell, const Dot& write);
 
 // Reads all that must outlive a store: its conflict log, the writes that its cluster lacks, and the
 // additions to remove-wins sets that a cutover has omitted.

@@ -169,6 +169,12 @@ bool has_survivors(const Table& table, const std::string& key, const std::vector
   });
 }
 
+std::int64_t lost_deadline(ByteView key, const Cell& loser, const Cell& expiry_row) {
+  if (is_element(key) || loser.deletes) return 0;
+  const std::optional<Moment> expiry = latest_moment(expiry_row, loser.tag.dot);
+  return expiry && expiry->ms < kNever ? expiry->ms : 0;
+}
+
 bool is_persisted(const Table& table, const std::string& key) {
   if (is_element(key)) return false;
   const std::optional<Moment> latest = latest_expiry(applicable_moments(table, key));

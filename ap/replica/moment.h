@@ -38,6 +38,9 @@ inline std::optional<Moment> latest_moment(const Cell& row,
   return content ? latest_expiry(applicable_expiries(all, *content)) : latest_expiry(all);
 }
 
+// The deadline for the conflict log's entry of `loser`, or 0. Only a string has one.
+std::int64_t lost_deadline(ByteView key, const Cell& loser, const Cell& expiry_row);
+
 // Whether `key` has an increment or an element that `seen` does not cover. A large collection is
 // not searched, and the answer for it is true.
 bool has_writes_outside(const Table& table, const std::string& key, const ExpiryContext& seen);

@@ -181,8 +181,12 @@ void Rebuild::restore_register(const std::string& row, const Cell& salvaged, boo
                                       .has_expired = expired,
                                       .stamp = salvaged.tag.stamp,
                                       .rival = rival.tag.stamp});
+  const auto deadline = [&](const Cell& loser, const std::optional<Cell>& times) {
+    return times ? lost_deadline(key, loser, *times) : 0;
+  };
   if (verdict == Verdict::kMerge) {
-    if (occupied) cells_.books().lost(key, rival, salvaged);
+    if (occupied)
+      cells_.books().lost(key, rival, salvaged, deadline(rival, cells_.load(expiry_name(key))));
     // A delete also returns for an absent key, because another replica may yet restore the value.
     const Dot restored = writer_.rewrite(key, salvaged, salvaged.tag.stamp);
     if (!salvaged.deletes) restore_expiry(row, salvaged.tag.dot, restored);
@@ -190,7 +194,7 @@ void Rebuild::restore_register(const std::string& row, const Cell& salvaged, boo
     const bool by_peer = rival.tag.dot.actor.node != causal_.node();
     if (by_peer && has_missing_expiry(row)) restore_expiry(row, salvaged.tag.dot, rival.tag.dot);
   } else if (verdict == Verdict::kConflict) {
-    cells_.books().lost(key, salvaged, rival);
+    cells_.books().lost(key, salvaged, rival, deadline(salvaged, salvaged_expiry(row)));
   }
 }
 

@@ -26,6 +26,17 @@ bool has_unseen_restore(const Cell& cell, const Cell& local, const auto& sender_
          });
 }
 
+// A sync can bring the expiry row of a value after the value has lost.
+void add_deadlines(ConflictLog& log, const std::string& row, const Cell& expiry) {
+  if (log.total() == 0 || !is_expiry(row) || is_element(row.substr(expiry_set().size()))) return;
+  for (const Moment& time : moments_of(expiry.siblings)) {
+    if (!time.content || !log.has({time.content, false})) continue;
+    const std::int64_t ms = latest_moment(expiry, time.content).value_or(time).ms;
+    if (ms > 0 && ms < kNever)
+      log.add({.key = {}, .loser = {{{}, time.content}}, .expires_ms = ms});
+  }
+}
+
 }  // namespace
 
 void RemoteApplier::receive(MemberId from, Delta&& delta) {
@@ -184,6 +195,7 @@ void RemoteApplier::apply(const SyncSlice& slice, const SliceContext& context) {
     cell.counter = state.counter;
     if (!context.drops.empty()) stale_.discard_slots(state.key, cell.counter, context.drops);
     cell.siblings = state.siblings;
+    if (!mutants::late_deadline_unlisted) add_deadlines(cells_.books().log(), state.key, cell);
     merge(bucket, state.key, std::move(cell), sender(bucket));
   }
   for (const auto& [key, dot] : context.drops) drop(key, dot, sender(bucket_of(key))(dot));
@@ -294,10 +306,8 @@ void RemoteApplier::note_replaced(const Dot& dot, Source source) {
 
 // The origin of a lost write has its expiry time, so at least its conflict log keeps it.
 std::int64_t RemoteApplier::deadline_of(const std::string& key, const Cell& loser) const {
-  if (is_element(key) || loser.deletes || !cells_.expiries().any()) return 0;
-  const std::optional<Cell> row = cells_.load(expiry_name(key));
-  const std::optional<Moment> expiry = row ? latest_moment(*row, loser.tag.dot) : std::nullopt;
-  return expiry && expiry->ms < kNever ? expiry->ms : 0;
+  if (is_element(key) || !cells_.expiries().any()) return 0;
+  return lost_deadline(key, loser, cells_.load(expiry_name(key)).value_or(Cell()));
 }
 
 // A value that is no number hides the concurrent increments. Only their writer knows that a slot

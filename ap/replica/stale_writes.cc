@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "ap/replica/late_write.h"
+#include "ap/replica/moment.h"
 #include "ap/replica/unstamped_deletes.h"
 #include "ap/wire/mutants.h"
 #include "datatypes/counter_text.h"
@@ -132,7 +133,8 @@ void StaleWrites::log_loss(const std::string& key, const LwwTag& tag, const std:
   loser.value = value;
   winner.tag.stamp = std::max(stability_.forgotten(), tag.stamp);
   winner.deletes = true;
-  cells_.books().lost(key, loser, winner);
+  const Cell times = cells_.load(expiry_name(key)).value_or(Cell());
+  cells_.books().lost(key, loser, winner, lost_deadline(key, loser, times));
 }
 
 void StaleWrites::discard_register(const std::string& key, const LwwTag& tag,

@@ -99,6 +99,8 @@ CAPSTAN_AP_MUTANT(hidden_increment_unlisted);  // an increment of a non-numeric 
 CAPSTAN_AP_MUTANT(removal_forgotten);          // a late addition beats a collected removal
 CAPSTAN_AP_MUTANT(discard_not_replayed);       // a crash during its merge keeps a late addition
 CAPSTAN_AP_MUTANT(unlisted_removal_ignored);   // it beats a removal that has left the list
+CAPSTAN_AP_MUTANT(late_deadline_unlisted);     // the entry of an imported value can lack its TTL
+CAPSTAN_AP_MUTANT(renewed_amount_unlisted);    // a restarted counter hides a renewed amount
 CAPSTAN_AP_MUTANT(counter_delete_forgotten);   // an increment hides a late delete from the log
 
 #undef CAPSTAN_AP_MUTANT

@@ -64,7 +64,7 @@ void MemberRemovals::tick() {
         reply->detail +=
             ". Its data directory may hold the only copy; recover them with capstan import-writes";
         trace(Level::kWarn, "removed_unreachable", reply->detail);  // etcdctl prints no detail
-        warning_ = reply->detail;
+        warning_ = reply->detail + ", unless that is done";
       }
       removal->answer(*std::move(reply));
     } else {

@@ -105,7 +105,7 @@ void check_restores(const RestoreFamily& family, const std::string& start, std::
 }
 
 // Restores the renewed contents of the key @ on node 1. Returns the number of entries.
-std::size_t restore_renewed(EngineWorld& world, const FormerStore& store) {
+std::size_t restore_renewed(EngineWorld& world, const FormerStore& store, bool has_moved = true) {
   const auto read = [&](std::vector<DataRequest> queries) {
     std::vector<DataResult> results;
     results.reserve(queries.size());
@@ -116,11 +116,16 @@ std::size_t restore_renewed(EngineWorld& world, const FormerStore& store) {
     node::keep_lost_renewals(keys, world.true_time() / kMillisecond, read);
   };
   std::vector<Conflict> entries;
-  for (const Loss& loss : store.stranded(world, 1, keep_lost)) {
-    if (loss.winner.value != kMissedRenewal) continue;
-    entries.push_back(conflict_of(0, loss));
-    CHECK(node::are_restored_together(entries.front(), entries.back()));
+  if (has_moved) {
+    for (const Loss& loss : store.stranded(world, 1, keep_lost))
+      entries.push_back(conflict_of(0, loss));
+  } else {
+    store.send_conflicts(world, 1, keep_lost);
+    REQUIRE(store.import(world, 1) == Reason::kNone);
+    entries = std::get<ConflictsResult>(world.get(1, ConflictsRequest{}).body).conflicts;
   }
+  std::erase_if(entries, [](const Conflict& entry) { return !node::is_renewed(entry); });
+  for (const Conflict& entry : entries) CHECK(node::are_restored_together(entries.front(), entry));
   for (const DataRequest& command :
        node::commands_of(entries, std::stoll(redis(world, 1, "pexpiretime @")))) {
     world.get(1, TxnRequest{{}, {{command}}, {}, true});
@@ -187,6 +192,47 @@ TEST_CASE("restore: renewed elements join a key that was created again, with the
       CHECK(redis(world, 1, row[2]) == row[3]);
       const int left = std::stoi(redis(world, 1, "pttl @"));
       CHECK((ttl < 0 ? left == -1 : left / 1000 > std::max(ttl, 9000) - 20));
+    }
+  }
+}
+
+TEST_CASE("restore: an imported renewal gives the value of a key that has never expired") {
+  const std::vector<RestoreFamily> families = {
+      {{"incrby @ 10", "set @ 10"}, {"incr @", "incrbyfloat @ 0.5"}, "get @"},
+      {{"hincrby @ f 10", "hset @ f 10 g x"}, {"hincrby @ f 1", "hset @ f 3"}, "hgetall @"},
+      {{"zincrby @ 5 a", "zadd @ 1 a 2 b"}, {"zincrby @ 2 a"}, "zrange @ 0 -1 withscores"},
+      {{"sadd @ a b"}, {"sadd @ b c"}, "smembers @"},
+      {{"rpush @ a b c"}, {"rpush @ d"}, "lrange @ 0 -1"},
+      {{"lpush @ a b c"}, {"lpush @ d"}, "lrange @ 0 -1"}};
+  const auto check = [](const std::string& start, const std::string& write, const std::string& read,
+                        unsigned writers) {
+    INFO(start, ", then ", write, " by ", writers);
+    EngineWorld world(3), single(1);
+    const auto run = [&](std::size_t node, const std::string& command) {
+      redis(world, node, command);
+      redis(single, 0, command);
+    };
+    run(1, start);
+    redis(world, 1, "pexpire @ 4000");
+    isolate_first(world);
+    redis(world, 0, "pexpire @ 9000000");
+    if ((writers & 1) != 0) run(0, write);
+    const FormerStore store(world, 0);
+    replace_disk_of(world, 0);
+    if ((writers & 2) != 0) run(1, write);
+    restore_renewed(world, store, false);
+    CHECK(redis(world, 1, read) == redis(single, 0, read));
+    run(1, write);
+    CHECK(redis(world, 1, read) == redis(single, 0, read));
+    if (writers < 2) CHECK(std::stoi(redis(world, 1, "pttl @")) > 8'000'000);
+  };
+  for (const RestoreFamily& family : families) {
+    for (const std::string& start : family.starts) {
+      for (const std::string& write : family.writes) {
+        // Bit 0 is the former member, and bit 1 is the cluster after the expiry.
+        for (unsigned writers = 0; writers < 4; ++writers)
+          check(start, write, family.read, writers);
+      }
     }
   }
 }

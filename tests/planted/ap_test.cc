@@ -107,6 +107,8 @@ TEST_CASE("mutants: every broken rule of the replica is caught") {
       {&mutants::removal_forgotten, [] { return late_addition_meets_removal(WayBack::kImport); }},
       {&mutants::unlisted_removal_ignored, [] { return late_addition_meets_removal(WayBack::kSalvage, 0); }},
       {&mutants::discard_not_replayed, crash_while_late_addition_merges},
+      {&mutants::late_deadline_unlisted, [] { return late_values_lose(WayBack::kImport); }},
+      {&mutants::renewed_amount_unlisted, renewed_counter_restarts},
       {&mutants::counter_delete_forgotten, moved_counter_restarts},
       {&mutants::import_skips_writes, import_meets_old_copy},
       {&mutants::member_imported, import_of_current_member},

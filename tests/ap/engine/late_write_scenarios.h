@@ -58,6 +58,17 @@ class FormerStore {
     return unpack_losses(bytes).value_or(std::vector<Loss>());
   }
 
+  // Sends the entries of the conflict log, as an import does first if no key has moved.
+  void send_conflicts(EngineWorld& world, std::size_t to,
+                      const ImportSource::LostFilter& keep_lost) const {
+    const Reply state = world.get(to, ImportRequest{});
+    Reader held(std::get<ImportResult>(state.body).held);
+    REQUIRE(ImportSource::open(*view_, read_vector(held), nullptr, keep_lost)
+                ->each_conflict_request(2, [&](const ImportRequest& request) {
+                  return world.get(to, request).outcome != Outcome::kFailed;
+                }));
+  }
+
   // Returns the reason of the first refusal.
   Reason import(EngineWorld& world, std::size_t to,
                 std::size_t slice_bytes = kSyncSliceBytes) const {
@@ -157,6 +168,43 @@ inline std::string crash_while_late_addition_merges() {
     }
     if (is_complete) return "";
   }
+}
+
+// A sync delivers a value and its expiry row in the order of their hashes, so this uses many keys.
+inline std::string late_values_lose(WayBack way) {
+  constexpr std::size_t kKeys = 24;
+  EngineWorld world(3);
+  isolate_first(world);
+  for (std::size_t i = 0; i < kKeys; ++i) redis(world, 0, "set " + std::to_string(i) + " a ex 900");
+  const FormerStore store(world, 0);
+  const auto copy = world.back_up(0);
+  replace_disk_of(world, 0);
+  for (std::size_t i = 0; i < kKeys; ++i) {
+    world.put(1, std::to_string(i), "b");
+    if (i % 2 == 0) world.erase(1, std::to_string(i));
+  }
+  world.run(3 * kSecondTicks);
+  bring_back(world, way, store, copy);
+  const Reply reply = world.get(2, ConflictsRequest{});
+  std::size_t timed = 0;
+  for (const Conflict& one : std::get<ConflictsResult>(reply.body).conflicts) {
+    timed += one.loser_expires_ms > world.true_time() / kMillisecond ? 1 : 0;
+  }
+  return timed == kKeys ? "" : std::to_string(timed) + " entries have their deadline";
+}
+
+inline std::string renewed_counter_restarts() {
+  EngineWorld world(3);
+  redis(world, 1, "incrby ended 10; expire ended 4; incrby kept 20; expire kept 90");
+  isolate_first(world);
+  redis(world, 0, "expire ended 900; expire kept 900");
+  const FormerStore store(world, 0);
+  replace_disk_of(world, 0);
+  REQUIRE(redis(world, 1, "incr ended; incr kept") == "1; 21");
+  store.send_conflicts(world, 1, [](auto& present) { present.clear(); });
+  const Reply reply = world.get(1, ConflictsRequest{});
+  const auto& log = std::get<ConflictsResult>(reply.body).conflicts;
+  return log.size() == 1 && log[0].loser_value == "10" ? "" : "the log is wrong";
 }
 
 inline std::string moved_counter_restarts() {

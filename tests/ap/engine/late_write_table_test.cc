@@ -121,6 +121,17 @@ TEST_CASE("late writes: a timestamp correction does not undo the removal of a la
   }
 }
 
+TEST_CASE("late writes: a lost value is listed with its deadline") {
+  for (const WayBack way : {WayBack::kOldCopy, WayBack::kSalvage, WayBack::kImport}) {
+    INFO("way ", int(way));
+    CHECK(late_values_lose(way) == "");
+  }
+}
+
+TEST_CASE("late writes: a renewed amount is listed only if its counter has restarted") {
+  CHECK(renewed_counter_restarts() == "");
+}
+
 TEST_CASE("late writes: an addition that has seen the removal stays") {
   for (const std::string removal : {"rw.rem k m", "rw.clear k"}) {
     for (const bool is_imported : {false, true}) {
