@@ -11,6 +11,7 @@
 
 #include "cli/cli.h"
 #include "cli/new_file.h"
+#include "core/util/json_depth.h"
 #include "net/client/http_client.h"
 #include "net/io/uv_loop.h"
 #include "net/io/uv_timer.h"
@@ -50,7 +51,7 @@ std::expected<std::string, BackupFailure> backup_piece(std::string_view text) {
     const std::string_view rest = text.substr(at + kBlobStart.size());
     if (auto bytes = net::base64_decoded(rest.substr(0, rest.find('"')))) return *std::move(bytes);
   }
-  const Json line = Json::parse(text, nullptr, false);
+  const Json line = Json::parse(depth_limited(text), nullptr, false);
   const auto field = [&line](const char* path) -> const std::string* {
     const Json::json_pointer pointer(path);
     return line.contains(pointer) ? line[pointer].get_ptr<const std::string*>() : nullptr;

@@ -4,6 +4,7 @@
 #include <string>
 
 #include "cli/cli.h"
+#include "core/util/json_depth.h"
 #include "net/client/http_client.h"
 #include "net/io/uv_loop.h"
 #include "net/service/json_text.h"
@@ -66,8 +67,7 @@ int watch_command(Cli& cli) {
   call.on_body = [&](std::string_view piece) {
     rest += piece;
     for (std::size_t end; (end = rest.find('\n')) != std::string::npos; rest.erase(0, end + 1)) {
-      const Json line = Json::parse(rest.begin(), rest.begin() + static_cast<std::ptrdiff_t>(end),
-                                    nullptr, false);
+      const Json line = Json::parse(depth_limited({rest.data(), end}), nullptr, false);
       if (line.is_object()) take(line);
     }
     if (output_failed()) loop.stop();

@@ -24,6 +24,7 @@
 
 #include "core/util/check.h"
 #include "core/util/coding.h"
+#include "datatypes/databases.h"
 #include "datatypes/index_batch.h"
 #include "datatypes/redelivery.h"
 #include "datatypes/type_index.h"
@@ -73,6 +74,12 @@ std::uint64_t change(Table& table, ByteView key, int by, Revision revision = {})
     table.put(Space::kTally, key, row);
   }
   return count;
+}
+
+void count_collection(Table& table, ByteView collection, int by) {
+  change(table, kCollections, by);
+  const ByteView key = collection.substr(kElementArea.size());
+  if (in_database_area(key)) count_database_key(table, key, by);
 }
 
 }  // namespace
@@ -130,20 +137,22 @@ void element_changed(Table& table, IndexBatch& batch, ByteView element,
                      Revision revision) {
   const std::size_t size = prefix_size(element);
   const ByteView collection = element.substr(0, size);
+  const bool is_expiry_row = collection.back() == static_cast<char>(DataType::kExpiry);
+  if (is_expiry_row && in_database_area(element.substr(size)))
+    count_database_expiry(table, element.substr(size), was, is);
   if (was.has_value() != is.has_value()) {
     const int by = is ? 1 : -1;
     const std::uint64_t count = change(table, collection, by, revision);
     const bool came_or_went = is ? count == 1 : count == 0;
     if (came_or_went) update_type_index(table, collection, is.has_value());
-    if (came_or_went && is_clients(collection)) change(table, kCollections, by);
+    if (came_or_went && is_clients(collection)) count_collection(table, collection, by);
     if (came_or_went && collection.back() == static_cast<char>(DataType::kStream)) {
       change(table, kStreamIndex, by);
       change(table, std::string(kStreamIndex).append(collection), by);
     }
     // The expiry row of a retired collection takes it out of the count.
-    const bool is_expiry_row = collection.back() == static_cast<char>(DataType::kExpiry);
     if (is_expiry_row && is_client_collection(element.substr(size)))
-      change(table, kCollections, -by);
+      count_collection(table, element.substr(size), -by);
     if (is_expiry_row && data::is_pending_row(element.substr(size)))
       change(table, data::kPendingTally, by);
   } else if (is && revision.value != 0) {

@@ -1,6 +1,7 @@
 // The layout of a script's input (notation: core/util/coding.h).
 //
-//   u8 RESP version, u64 seed, v Unix time in microseconds, list(b key), list(b argument)
+//   u8 RESP version, u64 seed, v Unix time in microseconds, list(b key), list(b argument),
+//   [from cluster version 4: u8 database]
 //
 // A replay runs the script again. The sandbox's libraries, memory layout and charges, and the
 // replies of the commands, are therefore part of the log format.
@@ -12,6 +13,7 @@
 #include <variant>
 
 #include "core/util/coding.h"
+#include "datatypes/databases.h"
 
 namespace capstan {
 namespace {
@@ -57,6 +59,7 @@ DataRequest ScriptCall::request() const {
     put_varint(input, list->size());
     for (const ByteView item : *list) put_bytes(input, item);
   }
+  if (database) put_u8(input, static_cast<std::uint8_t>(*database));
   DataRequest out;
   out.args.reserve(kFirstKey + keys.size());
   out.args.emplace_back(kScriptRows[read_only ? 0 : 1].name);
@@ -80,6 +83,7 @@ std::optional<ScriptCall> ScriptCall::of(const DataRequest& request) {
     list->reserve(std::min<std::uint64_t>(left, 16));
     for (; left > 0 && in.ok(); --left) list->push_back(in.bytes());
   }
+  if (in.left() > 0 && call.database.emplace(in.u8()) >= kDatabases) return std::nullopt;
   const bool valid = in.done() && call.received >= 0 && (call.protocol == 2 || call.protocol == 3);
   return valid ? std::optional(std::move(call)) : std::nullopt;
 }

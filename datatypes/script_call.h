@@ -25,6 +25,7 @@ struct ScriptCall {
   int protocol = 2;  // of the reply
   std::uint64_t seed = 0;
   Micros received = 0;  // Unix time
+  std::optional<std::size_t> database = {};  // see net/resp/resp_database.h
 
   DataRequest request() const;
   // The result refers to the request. Nullopt: the input is malformed.

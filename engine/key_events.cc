@@ -21,6 +21,7 @@ class Told final : public WatchHistory::Change {
     kv.key = event_.key;
     kv.value = event_.what;
     kv.mod_revision = revision;
+    kv.version = event_.creates ? 1 : 0;
     return kv;
   }
   std::optional<KeyValue> before() const override { return std::nullopt; }
@@ -77,6 +78,13 @@ void KeyEvents::say_once(ByteView key, std::string_view what) {
 
 void KeyEvents::changed(const Table& table, ByteView row, bool was, How how) {
   if (!wanted_ || how == How::kReclaimed) return;
+  const std::size_t before = all_.size();
+  describe(table, row, was, how);
+  if (was || all_.size() <= before) return;
+  all_[before].creates = !is_element(row) || tally_of(table, collection_prefix(row)) == 1;
+}
+
+void KeyEvents::describe(const Table& table, ByteView row, bool was, How how) {
   const bool is = how == How::kPut || how == How::kAdded;
   const std::string_view gone = how == How::kEnded ? "expired" : "del";
   if (!was && !is) return;

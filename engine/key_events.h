@@ -29,6 +29,7 @@ namespace capstan {
 struct KeyEvent {
   std::string key;
   std::string_view what;  // a constant: "set", "del", ...
+  bool creates = false;   // the key did not exist before; a stream shows this as version 1
   friend bool operator==(const KeyEvent&, const KeyEvent&) = default;
 };
 
@@ -76,6 +77,7 @@ class KeyEvents {
 
  private:
   void say(ByteView key, std::string_view what) { all_.push_back({std::string(key), what}); }
+  void describe(const Table& table, ByteView row, bool was, How how);
   void say_once(ByteView key, std::string_view what);
   bool said_last(ByteView key, std::string_view what) const;  // by this command
 

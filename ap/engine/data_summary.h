@@ -23,6 +23,7 @@ struct DataSummary {
   std::uint64_t expiring_keys = 0;  // needs a scan, so update() leaves it to the caller
   std::uint64_t tombstones = 0;
   std::size_t table_bytes = 0;
+  std::vector<DatabaseSize> databases;  // update() leaves them to the caller too
 };
 
 }  // namespace capstan::ap

@@ -15,6 +15,7 @@
 #include "ap/replica/key_prefetch.h"
 #include "datatypes/data_elements.h"
 #include "datatypes/data_expiry.h"
+#include "datatypes/databases.h"
 #include "datatypes/key_removal.h"
 
 namespace capstan::ap {
@@ -97,7 +98,7 @@ void Reclaimer::resume() {
   });
 }
 
-std::uint64_t Reclaimer::deleted_keys() const {
+std::uint64_t Reclaimer::deleted_keys(std::vector<DatabaseSize>& databases) const {
   if (!replica_.moments().any()) return 0;
   std::vector<std::string> keys;
   each_ending(table_, 0, 0, [&](ByteView key, std::int64_t) {
@@ -105,7 +106,13 @@ std::uint64_t Reclaimer::deleted_keys() const {
     return true;
   });
   std::uint64_t count = 0;
-  for (const std::string& key : keys) count += live_collections(table_, key).size();
+  for (const std::string& key : keys) {
+    const std::uint64_t deleted = live_collections(table_, key).size();
+    count += deleted;
+    if (!in_database_area(key) || database_of(key) >= databases.size()) continue;
+    std::uint64_t& size = databases[database_of(key)].keys;
+    size -= std::min(size, deleted);
+  }
   return count;
 }
 

@@ -66,7 +66,8 @@ class Reclaimer {
   bool finish(const std::string& key, bool replaces, RequestBudget& budget);
 
   // The deleted keys that still have rows.
-  std::uint64_t deleted_keys() const;
+  // It also subtracts them from the sizes of their databases.
+  std::uint64_t deleted_keys(std::vector<DatabaseSize>& databases) const;
   // The same for the scheduled sweeps, without a scan. nullopt if there are many.
   std::optional<std::uint64_t> deleted_keys_if_few() const;
   // Whether a seal of `key` may not have been applied yet.

@@ -14,6 +14,7 @@
 #include "core/util/coding.h"
 #include "core/util/sliced_task.h"
 #include "datatypes/data_expiry.h"
+#include "datatypes/databases.h"
 #include "datatypes/element.h"
 
 namespace capstan::ap {
@@ -162,6 +163,7 @@ void CellStore::derive(Bucket bucket, const std::string& key, const Cell* was, c
   } else {
     if (announced) journal_.changes().add(revision_, key, was, is);
     keys_ = keys_ + (live ? 1 : 0) - (was_live ? 1 : 0);
+    if (live != was_live && in_database_area(key)) count_database_key(table_, key, live ? 1 : -1);
   }
   if (announced && key_events_.wanted()) {
     notify(key, was_live ? was : nullptr, live ? is : nullptr, cause);

@@ -249,6 +249,9 @@ struct LifecycleStatus {
   Micros remaining = 0;                             // of that copy; 0: unknown
   std::string data_loss;                            // the text of the alarm; empty: none
 };
+struct DatabaseSize {
+  std::uint64_t keys = 0, expiring = 0;
+};
 struct StatusResult {
   std::string name;
   MemberId id;
@@ -265,6 +268,7 @@ struct StatusResult {
   int voters = 0, reachable = 0, quorum = 0;  // reachable counts itself
   Micros alone_for = -1;  // CP: since when without quorum; AP: since some peer is gone; -1: not
   Durability durability = Durability::kSync;
+  std::vector<DatabaseSize> databases;  // included in `keys`; see datatypes/databases.h
   std::uint64_t keys = 0, base_bytes = 0, wal_bytes = 0, table_bytes = 0;
   std::uint64_t expiring_keys = 0;    // keys with a TTL
   std::uint64_t base_live_bytes = 0;  // of base_bytes; the rest is free and will be given back

@@ -23,6 +23,7 @@
 #include "cp/raft/mutants.h"
 #include "cp/state/now_row.h"
 #include "datatypes/data_expiry.h"
+#include "datatypes/databases.h"
 #include "datatypes/element.h"
 #include "engine/row_loader.h"
 
@@ -513,6 +514,7 @@ void Engine::State::describe(StatusResult& status) const {
       applying && ctx.task.suspended() ? applying->keys : machine.facts().keys + collections(table);
   // A suspended command may have added expiring keys that `keys` does not count yet.
   status.expiring_keys = std::min(data::expiring_keys(table), status.keys);
+  status.databases = database_sizes(table);
   status.table_bytes = table.bytes();
   status.base_bytes = ctx.base.bytes_used();
   status.base_live_bytes = ctx.base.bytes_live();

@@ -14,6 +14,7 @@
 #include "cp/state/key_counts.h"
 #include "cp/state/lease.h"
 #include "cp/state/live_rows.h"
+#include "datatypes/databases.h"
 #include "datatypes/element.h"
 
 namespace capstan::cp {
@@ -164,6 +165,7 @@ void Mvcc::hang(ByteView key, std::int64_t from, std::int64_t to) {
 void Mvcc::count(ByteView key, int by) {
   if (is_element(key)) return;
   facts_.keys += static_cast<std::uint64_t>(by);
+  if (in_database_area(key)) count_database_key(table_, key, by);
   counts_->changed(key, by, next(facts_.revision));
 }
 

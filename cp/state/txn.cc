@@ -186,8 +186,10 @@ PutResult put_key(Mvcc& mvcc, const Leases& leases, const PutView& put) {
       data::remove_key(store, key, data::RemovalCause::kCommand, no_inline_rows);
     }
   }
-  mvcc.events().changed(mvcc.table(), put.key, true, KeyEvents::How::kPut);
-  return mvcc.put(put);
+  const std::uint64_t keys = mvcc.facts().keys;
+  PutResult result = mvcc.put(put);
+  mvcc.events().changed(mvcc.table(), put.key, mvcc.facts().keys == keys, KeyEvents::How::kPut);
+  return result;
 }
 
 void erase_keys_of(Mvcc& mvcc, const Leases& leases, std::int64_t lease) {

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <nlohmann/json.hpp>
 
+#include "core/util/json_depth.h"
 #include "net/client/http_client.h"
 
 namespace capstan::lab {
@@ -23,7 +24,7 @@ Result<nlohmann::json> post_to_gateway(BenchLoop& loop, const NodeAddress& at,
   };
   if (!loop.run_until([&] { return response.has_value(); })) return failed("interrupted");
   if (!*response) return failed(response->error().context);
-  auto json = nlohmann::json::parse((*response)->body, nullptr, false);
+  auto json = nlohmann::json::parse(depth_limited((*response)->body), nullptr, false);
   if (!json.is_object()) return failed(path + " did not return a JSON object");
   return json;
 }

@@ -7,6 +7,7 @@
 #include <nlohmann/json.hpp>
 #include <set>
 
+#include "core/util/json_depth.h"
 #include "lab/run/child_process.h"
 #include "node/config/output.h"
 
@@ -15,7 +16,7 @@ namespace {
 
 // Empty if the report names none.
 std::string repeat_command_in(const std::string& report) {
-  const auto json = nlohmann::json::parse(report, nullptr, false);
+  const auto json = nlohmann::json::parse(depth_limited(report), nullptr, false);
   for (const char* name : {"command", "repeat"}) {
     if (json.contains(name) && json[name].is_string()) return json[name].get<std::string>();
   }

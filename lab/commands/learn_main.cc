@@ -1,6 +1,7 @@
 // capstan learn: the lessons (lab/commands/lessons.h), told and checked at the prompt of a stage. What was
 // done is written to a file, which --grade reads.
 #include <unistd.h>
+#include <sstream>
 
 #include <algorithm>
 #include <chrono>
@@ -12,6 +13,7 @@
 
 #include "cli/subcommand.h"
 #include "core/api/reply.h"
+#include "core/util/json_depth.h"
 #include "lab/commands/leaving.h"
 #include "lab/commands/lessons.h"
 #include "lab/commands/line_editor.h"
@@ -47,7 +49,9 @@ class Record {
     Record record;
     std::ifstream file(path);
     if (!file) return record;
-    record.json_ = Json::parse(file, nullptr, false);
+    std::ostringstream text;
+    text << file.rdbuf();
+    record.json_ = Json::parse(depth_limited(text.view()), nullptr, false);
     if (!record.json_.is_object() || !record.json_["lessons"].is_object()) return std::nullopt;
     return record;
   }

@@ -8,6 +8,7 @@
 #include <utility>
 
 #include "core/api/key_range.h"
+#include "core/util/json_depth.h"
 #include "core/util/limits.h"
 #include "lab/run/typed_commands.h"
 #include "net/service/json_text.h"
@@ -308,7 +309,7 @@ std::span<const MaelstromWorkload> maelstrom_workloads() { return kWorkloads; }
 
 MaelstromHeard understand(std::string_view workload, std::string_view line) {
   try {
-    return understand_message(workload, Json::parse(line));
+    return understand_message(workload, Json::parse(depth_limited(line)));
   } catch (const Json::exception&) {
     return {};
   }

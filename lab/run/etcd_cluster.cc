@@ -7,6 +7,7 @@
 #include <utility>
 
 #include "core/util/check.h"
+#include "core/util/json_depth.h"
 #include "core/util/limits.h"
 #include "net/io/uv_loop.h"
 
@@ -90,7 +91,7 @@ void EtcdCluster::status(std::uint32_t node, std::function<void(Result<StatusRes
   post(node, "/v3/maintenance/status", "{}",
        [this, node, done = std::move(done)](Result<net::HttpResponse> response) {
          if (!response) return done(std::unexpected(response.error()));
-         const auto json = nlohmann::json::parse(response->body, nullptr, false);
+         const auto json = nlohmann::json::parse(depth_limited(response->body), nullptr, false);
          if (!json.is_object() || !json.contains("header")) {
            return done(fail(ErrorCode::kMalformed, "invalid status response"));
          }

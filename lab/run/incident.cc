@@ -7,6 +7,7 @@
 #include <nlohmann/json.hpp>
 #include <utility>
 
+#include "core/util/json_depth.h"
 #include "datatypes/data_command.h"
 #include "lab/check/additions.h"
 #include "lab/run/incident_fields.h"
@@ -237,7 +238,7 @@ Status Reader::read_file(const std::string& name, std::string_view text) {
     std::string_view content = text.substr(from, end - from);
     content = content.substr(0, content.find_last_not_of(" \t") + 1);
     if (content.empty()) continue;
-    const Json line = Json::parse(content, nullptr, false);
+    const Json line = Json::parse(depth_limited(content), nullptr, false);
     if (torn < from && !line.contains("incident")) return malformed(name, text, torn, not_json);
     torn = line.is_object() ? std::string_view::npos : from;
     if (line.is_object()) {
@@ -289,7 +290,8 @@ Result<Incident> read_incident(const std::vector<std::string>& files,
   for (std::size_t i = 0; i < files.size(); ++i) {
     const std::string name = i < names.size() ? names[i] : "input";
     all += (all.empty() ? "" : ", ") + name;
-    if (const Json whole = Json::parse(files[i], nullptr, false); whole.contains("kind")) {
+    if (const Json whole = Json::parse(depth_limited(files[i]), nullptr, false);
+        whole.contains("kind")) {
       if (files.size() == 1 && prefix.empty()) return read_plan(whole, name, files[i]);
       return malformed(name, "", 0, "a report cannot be combined with other files or --prefix");
     }

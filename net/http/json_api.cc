@@ -7,6 +7,7 @@
 #include <variant>
 
 #include "core/util/check.h"
+#include "core/util/json_depth.h"
 #include "net/http/json_fields.h"
 #include "net/service/reasons.h"
 #include "net/service/reply_text.h"
@@ -330,7 +331,7 @@ std::string encode_api_summary(const ReplyBody& body) {
 }
 
 Result<ApiReply> decode_api_reply(ByteView text) {
-  api::Json json = api::Json::parse(text, nullptr, /*allow_exceptions=*/false);
+  api::Json json = api::Json::parse(depth_limited(text), nullptr, /*allow_exceptions=*/false);
   api::JsonReader in(json, api::Dialect::kReply);
   ApiReply out;
   if (const Status read = read_outcome(in, out.reply); !read) return std::unexpected(read.error());
@@ -339,7 +340,7 @@ Result<ApiReply> decode_api_reply(ByteView text) {
 }
 
 Result<LabReply> decode_api_lab_reply(ByteView text) {
-  api::Json json = api::Json::parse(text, nullptr, /*allow_exceptions=*/false);
+  api::Json json = api::Json::parse(depth_limited(text), nullptr, /*allow_exceptions=*/false);
   api::JsonReader in(json, api::Dialect::kReply);
   LabReply reply;
   if (const Status read = read_outcome(in, reply); !read) return std::unexpected(read.error());

@@ -8,7 +8,7 @@
 namespace capstan::pubsub {
 
 void Broker::subscribe(const Topic& topic, Subscriber& subscriber) {
-  CAPSTAN_ASSERT(!delivering_ && topic.kind != Topic::Kind::kSentinelClient);
+  CAPSTAN_ASSERT(!delivering_ && topic.kind <= Topic::Kind::kPattern);
   std::set<Subscriber*>& all = subscribers_[topic];
   all.insert(&subscriber);
   set_count(topic, all.size());
@@ -107,6 +107,22 @@ void Broker::note_sentinel_client(const std::string& host, Micros now) {
   set_count({Topic::Kind::kSentinelClient, host}, 1);
 }
 
+std::uint64_t Broker::setting(ByteView name) const {
+  const auto found = settings_.find(name);
+  return found == settings_.end() ? 0 : found->second;
+}
+
+void Broker::raise_setting(const std::string& name, std::uint64_t value) {
+  if (value <= setting(name) && !mutants::older_setting_adopted) return;
+  settings_[name] = value;
+  if (shares_settings_) set_count({Topic::Kind::kSetting, name}, value);
+}
+
+void Broker::share_settings() {
+  if (std::exchange(shares_settings_, true) || mutants::early_setting_not_shared) return;
+  for (const auto& [name, value] : settings_) set_count({Topic::Kind::kSetting, name}, value);
+}
+
 void Broker::link_up(MemberId peer) {
   link_down(peer);
   links_.try_emplace(peer, local_);
@@ -121,8 +137,13 @@ bool Broker::receive(MemberId from, ByteView frame) {
   const auto found = links_.find(from);
   if (found == links_.end()) return true;
   wants_flush_();
-  return found->second.receive(
+  const bool valid = found->second.receive(
       frame, [this](ByteView channel, ByteView payload) { deliver(channel, payload); });
+  const auto& topics = found->second.remote().subscribers;
+  for (auto at = topics.lower_bound({Topic::Kind::kSetting, ""}); at != topics.end(); ++at) {
+    raise_setting(at->first.name, at->second);
+  }
+  return valid;
 }
 
 void Broker::flush(Micros now, const Send& send) {

@@ -5,7 +5,9 @@
 // Only the counts of remote subscribers lag. No I/O and no clock.
 //
 // Invariants
-//   - The local NodeState has exactly the counts of `subscribers_` and `sentinel_clients_`.
+//   - The local NodeState has exactly the counts of `subscribers_` and `sentinel_clients_`, and the
+//     settings once they are shared.
+//   - A setting never decreases.
 //   - No subscription changes during a delivery.
 #pragma once
 
@@ -62,6 +64,15 @@ class Broker {
   // The host counts as a topic of the kind kSentinelClient for kSentinelClientTime.
   void note_sentinel_client(const std::string& host, Micros now);
 
+  // ---- Settings. Each node adopts the highest value that it sees, and passes it on. A setting
+  // therefore lasts while any node that has it is running. An unknown one is 0.
+  using Settings = std::map<std::string, std::uint64_t, std::less<>>;
+  const Settings& settings() const { return settings_; }
+  std::uint64_t setting(ByteView name) const;
+  void raise_setting(const std::string& name, std::uint64_t value);
+  // Settings stay on this node until this call, because older peers cannot decode them.
+  void share_settings();
+
   // ---- Peers
   void link_up(MemberId peer);
   void link_down(MemberId peer);
@@ -88,7 +99,8 @@ class Broker {
   std::map<MemberId, Link> links_;
   std::vector<std::function<void()>> waiting_;
   std::uint64_t published_ = 0, dropped_ = 0;
-  bool delivering_ = false;
+  Settings settings_;
+  bool delivering_ = false, shares_settings_ = false;
 };
 
 }  // namespace capstan::pubsub

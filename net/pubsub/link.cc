@@ -5,6 +5,8 @@
 //                     (u8 kind (0 channel, 1 pattern, 2 Sentinel client), b name, v subscribers)...
 //   acknowledgement = u8 2, v highest position received, v position of the last update received
 //
+// Cluster version 4 adds the kind 3, a setting with its value (net/resp/resp_notify_mask.cc).
+//
 // The position starts at 0 on each connection. Each frame adds 1 and the size of the fields after
 // the position. A receiver ignores a frame whose position is not new, but acknowledges it. A sender
 // requests a missing acknowledgement with its last position and no messages. It repeats only
@@ -131,7 +133,7 @@ bool Link::receive_update(std::uint64_t position, Reader& in) {
   const bool ready = read_flags(in, 1) != 0;
   std::vector<std::pair<Topic, std::uint64_t>> counts;
   while (in.ok() && in.left() > 0) {
-    Topic topic{read_enum(in, Topic::Kind::kSentinelClient), std::string(in.bytes())};
+    Topic topic{read_enum(in, Topic::Kind::kSetting), std::string(in.bytes())};
     counts.emplace_back(std::move(topic), in.varint());
   }
   if (!in.done() || !accept(position)) return in.done();

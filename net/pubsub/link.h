@@ -35,6 +35,7 @@ struct Topic {
     kChannel,
     kPattern,
     kSentinelClient,  // a host that has just asked for the primary
+    kSetting,         // from cluster version 4; the count is its value
   };
   Kind kind = Kind::kChannel;
   std::string name;

@@ -17,6 +17,9 @@ CAPSTAN_PUBSUB_MUTANT(new_link_not_told);     // a new link omits the existing s
 CAPSTAN_PUBSUB_MUTANT(window_ignored);        // publishers never wait
 CAPSTAN_PUBSUB_MUTANT(stalled_peer_awaited);  // publishers wait for a peer that does not answer
 
+CAPSTAN_PUBSUB_MUTANT(older_setting_adopted);     // a lower value replaces a setting
+CAPSTAN_PUBSUB_MUTANT(early_setting_not_shared);  // a setting from before the upgrade stays local
+
 #undef CAPSTAN_PUBSUB_MUTANT
 
 }  // namespace capstan::pubsub::mutants

@@ -2,6 +2,7 @@
 
 #include <sys/resource.h>
 #include <unistd.h>
+#include <random>
 
 #include <algorithm>
 #include <array>
@@ -12,6 +13,7 @@
 #include <vector>
 
 #include "core/util/ascii.h"
+#include "net/resp/resp_database.h"
 
 namespace capstan::net {
 namespace {
@@ -48,6 +50,17 @@ class InfoText {
   std::string text_;
 };
 
+// 40 hexadecimal digits that identify this process.
+const std::string& run_id() {
+  static const std::string id = [] {
+    std::random_device random;
+    std::string digits(40, '0');
+    for (char& digit : digits) digit = "0123456789abcdef"[random() % 16];
+    return digits;
+  }();
+  return id;
+}
+
 std::string decimal_seconds(const timeval& time) {
   return std::to_string(static_cast<double>(time.tv_sec) + static_cast<double>(time.tv_usec) / 1e6);
 }
@@ -76,6 +89,7 @@ void say_info(RespWriter& out, const std::vector<std::string>& sections, const S
   info.field("redis_version", kRedisVersion);
   info.field("redis_mode", "standalone");
   info.field("process_id", static_cast<std::uint64_t>(getpid()));
+  info.field("run_id", run_id());
   info.field("uptime_in_seconds", static_cast<std::uint64_t>(status.uptime / kSecond));
   info.field("uptime_in_days", static_cast<std::uint64_t>(status.uptime / kSecond / 86'400));
   info.field("capstan_version", context.options.version);
@@ -117,10 +131,12 @@ void say_info(RespWriter& out, const std::vector<std::string>& sections, const S
   info.section("Cluster");
   info.field("cluster_enabled", 0);
   info.section("Keyspace");
-  if (status.keys > 0) {
+  for (std::size_t database = 0; database < kDatabases; ++database) {
+    const auto [keys, expiring] = Database(database).size(status);
+    if (keys == 0) continue;
     // Redis also reports an average TTL of 0 when it has no estimate.
-    info.field("db0", "keys=" + std::to_string(status.keys) +
-                          ",expires=" + std::to_string(status.expiring_keys) + ",avg_ttl=0");
+    info.field("db" + std::to_string(database), "keys=" + std::to_string(keys) + ",expires=" +
+                                                    std::to_string(expiring) + ",avg_ttl=0");
   }
   out.verbatim(info.text());
 }
@@ -162,31 +178,25 @@ void say_commands(RespWriter& out, const RespArgs& args) {
   }
 }
 
-void say_config(RespWriter& out, const RespArgs& args) {
-  constexpr auto kSettings = std::to_array<std::pair<std::string_view, std::string_view>>(
+void say_config(RespWriter& out, const RespArgs& args, NotifyMask mask) {
+  const std::string databases = std::to_string(kDatabases), events = mask.text();
+  const auto settings = std::to_array<std::pair<std::string_view, std::string_view>>(
       {{"appendonly", "yes"},
-       {"databases", "1"},
+       {"databases", databases},
        {"latency-monitor-threshold", "0"},
        {"latency-tracking", "no"},
        {"maxmemory", "0"},
        {"maxmemory-policy", "noeviction"},
-       {"notify-keyspace-events", "AKE"},
+       {"notify-keyspace-events", events},
        {"save", ""},
        {"slowlog-log-slower-than", "-1"}});
-  if (is_word(args[1], "set") && args.size() == 4 && is_word(args[2], "notify-keyspace-events")) {
-    // Who subscribes is told, so there is nothing to switch on.
-    if (args[3].find_first_not_of("AKEg$lshzxetdnm") == ByteView::npos) return out.simple("OK");
-    return out.error(
-        "ERR CONFIG SET failed (possibly related to argument 'notify-keyspace-events') - Invalid "
-        "event class character. Use 'Ag$lshzxeKEtmdn'.");
-  }
   if (!is_word(args[1], "get") || args.size() < 3) {
     return out.error(
         "ERR CONFIG supports only GET and SET notify-keyspace-events; pass other settings to "
         "capstan serve");
   }
   std::vector<std::pair<std::string_view, std::string_view>> wanted;
-  for (const auto& setting : kSettings) {
+  for (const auto& setting : settings) {
     const auto names = [&](ByteView pattern) { return matches_glob(pattern, setting.first); };
     if (std::any_of(args.begin() + 2, args.end(), names)) wanted.push_back(setting);
   }

@@ -6,6 +6,7 @@
 
 #include "core/api/reply.h"
 #include "net/resp/resp_commands.h"
+#include "net/resp/resp_notify_mask.h"
 #include "net/resp/resp_text.h"
 #include "net/service/session.h"
 
@@ -20,8 +21,7 @@ void say_slowlog(RespWriter& out, const RespArgs& args);
 void say_latency(RespWriter& out, const RespArgs& args);
 // COMMAND [COUNT | DOCS]
 void say_commands(RespWriter& out, const RespArgs& args);
-// CONFIG GET pattern ...: what redis-benchmark and monitoring look for. Nothing can be set: the
-// options are those of serve.
-void say_config(RespWriter& out, const RespArgs& args);
+// CONFIG GET pattern ...: what redis-benchmark and monitoring look for.
+void say_config(RespWriter& out, const RespArgs& args, NotifyMask mask);
 
 }  // namespace capstan::net

@@ -53,6 +53,7 @@ RespSession::Batch::~Batch() { CAPSTAN_ASSERT(writes_ == nullptr); }
 bool RespSession::Batch::select(const RespCommand* command) {
   const RespArgs& args = requests_[served_].args();
   if (command == nullptr || !command->borrowed || !command->fits(args.size())) return false;
+  if (in_database_area(args[1])) return false;
   command_ = *command->borrowed;
   command_.args = args;
   return command_.kind != BorrowedCommand::Kind::kPut || args.size() == 3;

@@ -12,10 +12,17 @@
 
 namespace capstan::net {
 
-// The clients of one node that wait for one key to hold a list, or to hold a sorted set.
+struct WaitKind {
+  enum class Type : std::uint8_t { kList, kSortedSet, kGroup, kReader };
+  Type type = Type::kList;
+  std::string name = {};  // of the consumer group, or the number of one stream reader
+  friend std::strong_ordering operator<=>(const WaitKind&, const WaitKind&) = default;
+};
+
+// The clients of one node that compete for the elements of one key.
 struct WaitQueue {
   std::string key;
-  std::uint64_t kind = 0;  // 0: list; 1: sorted set; higher: the number of one stream reader
+  WaitKind kind;
   std::list<BlockedPop*> waiters;       // in order of arrival; never empty
   std::unique_ptr<WatchStream> stream;  // null: it has ended
   Micros reopen_at = 0;
@@ -23,7 +30,7 @@ struct WaitQueue {
   std::string error;          // of the last turn, if it lacked a quorum
   bool has_messages = false;  // the stream may have some
   bool changed = false;       // the key may have gained elements since the last turn was given
-  std::size_t remaining = 0;  // elements that the last pop left, at most
+  std::size_t remaining = 0;  // elements that the last pop left, at most; of a group: new entries
   std::size_t turns = 0;      // waiters that pop from the key now
   std::vector<std::function<void()>> yielding;  // wakes the commands that let the waiters go first
 
@@ -33,13 +40,13 @@ struct WaitQueue {
   }
 };
 
-class WaitQueues : public std::map<std::pair<std::string, std::uint64_t>, WaitQueue> {
+class WaitQueues : public std::map<std::pair<std::string, WaitKind>, WaitQueue> {
  public:
   // The queues of `key`, and those whose elements a BLMOVE will push to it.
   std::vector<WaitQueue*> affecting(ByteView key) {
     std::vector<WaitQueue*> found;
-    for (const bool sorted_set : {false, true}) {
-      if (const auto at = find({std::string(key), sorted_set}); at != end()) {
+    for (const auto type : {WaitKind::Type::kList, WaitKind::Type::kSortedSet}) {
+      if (const auto at = find({std::string(key), WaitKind{type}}); at != end()) {
         found.push_back(&at->second);
       }
     }
@@ -50,7 +57,7 @@ class WaitQueues : public std::map<std::pair<std::string, std::uint64_t>, WaitQu
   }
 
   std::map<std::string, std::map<WaitQueue*, int>, std::less<>> sources;  // by destination
-  std::uint64_t last_reader = 1;
+  std::uint64_t last_reader = 0;
 };
 
 bool has_waiters(const DoorContext& context, ByteView key) {
@@ -79,15 +86,27 @@ bool may_add_elements(const WatchEvent& event) {
   return std::ranges::find(kRemovals, event.kv.value) == kRemovals.end();
 }
 
+bool may_affect_consumers(const WatchEvent& event) {
+  constexpr auto kHarmless = std::to_array<std::string_view>(
+      {"expire", "xdel", "xgroup-createconsumer", "xgroup-delconsumer", "xtrim"});
+  return std::ranges::find(kHarmless, event.kv.value) == kHarmless.end();
+}
+
 void read_key_events(WaitQueue& queue) {
   if (!std::exchange(queue.has_messages, false)) return;
   while (queue.stream) {
     const std::optional<WatchMessage> message = queue.stream->next();
     if (!message) return;
     if (message->end || message->canceled) queue.stream.reset();
-    if (std::ranges::any_of(message->events, may_add_elements)) queue.changed = true;
-    // The deletion of a stream ends the wait of its consumers.
-    if (queue.kind > 1 && !message->events.empty()) queue.changed = true;
+    for (const WatchEvent& event : message->events) {
+      if (queue.kind.type != WaitKind::Type::kGroup) {
+        queue.changed |= may_add_elements(event);
+      } else if (event.kv.value == "xadd") {
+        ++queue.remaining;
+      } else {  // the deletion of the stream or group ends the wait
+        queue.changed |= may_affect_consumers(event);
+      }
+    }
   }
 }
 
@@ -112,7 +131,10 @@ BlockedPop::BlockedPop(DoorContext& context, PopCommand command, Caller caller,
       queues_(context.wait_queues.lock()) {
   if (command_.timeout > 0) deadline_ = context.now + command_.timeout;
   if (!queues_) context.wait_queues = queues_ = std::make_shared<WaitQueues>();
-  const std::uint64_t kind = reads_streams() ? ++queues_->last_reader : command_.sorted_set;
+  using enum WaitKind::Type;
+  WaitKind kind{command_.sorted_set ? kSortedSet : kList};
+  if (reads_streams()) kind = {kReader, std::to_string(++queues_->last_reader)};
+  if (const std::string* group = command_.group()) kind = {kGroup, *group};
   bool behind_waiters = false;
   for (const std::string& key : command_.keys) {
     WaitQueue& queue = (*queues_)[{key, kind}];
@@ -129,7 +151,7 @@ BlockedPop::BlockedPop(DoorContext& context, PopCommand command, Caller caller,
     ++queues_->sources[*destination][memberships_.front().queue];
   }
   // A client without permission must get its error now, which only the pop itself produces.
-  if (behind_waiters && !context.handler.denied(caller_, command_.request())) {
+  if (behind_waiters && !reads_streams() && !context.handler.denied(caller_, command_.request())) {
     phase_ = Phase::kCounting;
   }
 }
@@ -193,6 +215,8 @@ void BlockedPop::serve(WaitQueue& queue) {
     waiter->take_turn(queue);
     queue.changed = false;
   }
+  // A consumer that leaves entries behind passes the turn on.
+  if (queue.kind.type == WaitKind::Type::kGroup && queue.turns > 0) queue.remaining = 0;
   if (!queue.is_serving()) queue.wake_yielding();
 }
 
@@ -208,7 +232,8 @@ std::optional<TxnRequest> BlockedPop::next_request() {
   for (const Membership& membership : memberships_) serve(*membership.queue);
   if (phase_ == Phase::kWaiting && turn_ == nullptr) return std::nullopt;
   in_flight_ = true;
-  if (phase_ == Phase::kFirstPop || reads_streams()) return command_.request();
+  if (phase_ == Phase::kFirstPop) return command_.request();
+  if (reads_streams()) return stream_turn_request();
   TxnRequest txn;
   txn.in_order = true;
   if (turn_ != nullptr) {
@@ -225,7 +250,10 @@ std::optional<TxnRequest> BlockedPop::next_request() {
 std::optional<DataResult> BlockedPop::on_result(TxnResult result) {
   in_flight_ = false;
   const Phase phase = std::exchange(phase_, Phase::kWaiting);
-  if (reads_streams()) return on_stream_result(std::move(data_result_at(result, 0)));
+  if (reads_streams()) {
+    if (turn_ == nullptr) return on_first_stream_result(std::move(data_result_at(result, 0)));
+    return command_.group() != nullptr ? on_consumer_result(result) : on_reader_result(result);
+  }
   if (phase == Phase::kCounting) return on_sizes(result);
   if (phase == Phase::kWaiting) return on_turn_result(result);
   DataResult& popped = data_result_at(result, 0);
@@ -240,9 +268,64 @@ WaitQueue& BlockedPop::end_turn() {
   return queue;
 }
 
+TxnRequest BlockedPop::stream_turn_request() const {
+  TxnRequest txn;
+  txn.in_order = true;
+  const auto read = [&](const std::string& key, const std::string& after) {
+    txn.success.push_back({DataRequest{{"xread", command_.before_keys[1], key, after}}});
+  };
+  if (command_.group() != nullptr) {
+    txn.success.push_back(command_.pop_from(command_.keys));
+    read(turn_->key, "$");  // returns the last ID
+    return txn;
+  }
+  for (std::size_t i = 0; i < command_.keys.size(); ++i) {
+    read(command_.keys[i], command_.after_keys[i]);
+  }
+  return txn;
+}
+
+// The next consumer gets a turn after an error, or if this one did not get the last entry.
+std::optional<DataResult> BlockedPop::on_consumer_result(TxnResult& result) {
+  using List = std::vector<DataResult>;
+  WaitQueue& queue = end_turn();
+  DataResult& read = data_result_at(result, 0);
+  const auto* streams = std::get_if<List>(&read.value);
+  const auto items = [](const DataResult& list) -> const List& {
+    return std::get<List>(list.value);
+  };
+  const auto text = [](const DataResult& item) { return std::get<std::string>(item.value); };
+  const auto leaves_entries = [&](const DataResult& stream) {
+    const List& entries = items(items(stream).at(1));
+    return text(items(stream).at(0)) == queue.key &&
+           text(items(entries.back()).at(0)) + ' ' != text(data_result_at(result, 1));
+  };
+  // If the last turn of a round has drained the stream, any further entry has its own event.
+  if (std::holds_alternative<DataError>(read.value) ||
+      (queue.turns == 0 && streams != nullptr && std::ranges::any_of(*streams, leaves_entries))) {
+    queue.changed = true;
+  }
+  if (std::holds_alternative<std::monostate>(read.value)) return std::nullopt;
+  return std::move(read);
+}
+
+// As in Redis, a reader stays blocked if one of its keys now has another type.
+std::optional<DataResult> BlockedPop::on_reader_result(TxnResult& result) {
+  end_turn();
+  std::vector<DataResult> streams;
+  for (std::size_t i = 0; i < result.responses.size(); ++i) {
+    DataResult& read = data_result_at(result, i);
+    if (read.mode_refusal != Reason::kNone) return std::move(read);
+    if (auto* found = std::get_if<std::vector<DataResult>>(&read.value)) {
+      streams.push_back(std::move(found->at(0)));
+    }
+  }
+  if (streams.empty()) return std::nullopt;
+  return DataResult{std::move(streams)};
+}
+
 // Without entries, XREAD returns the positions from which it must continue.
-std::optional<DataResult> BlockedPop::on_stream_result(DataResult result) {
-  if (turn_ != nullptr) end_turn();
+std::optional<DataResult> BlockedPop::on_first_stream_result(DataResult result) {
   if (const auto* positions = std::get_if<std::string>(&result.value)) {
     std::istringstream in(*positions);
     for (std::string& id : command_.after_keys) in >> id;

@@ -10,7 +10,8 @@
 //     pops at once only if the key has more elements than waiters.
 //   - A timeout never interrupts a pop that was sent, so its element reaches the client.
 //
-// A stream read leaves its entries for other readers, so each such client has queues of its own.
+// The consumers of a group share a queue, in which each new entry gives one turn. XREAD leaves the
+// entries for other readers, so each such client has queues of its own.
 //
 // If the watch of a queue ends, as on a mode switch or a snapshot, the queue opens another and
 // tries a pop. It repeats that every 100 ms for as long as the node refuses the watch.
@@ -87,7 +88,10 @@ class BlockedPop {
   std::optional<DataResult> on_sizes(TxnResult& result);
   std::optional<DataResult> on_turn_result(TxnResult& result);
   bool reads_streams() const { return command_.format == PopCommand::Format::kStreams; }
-  std::optional<DataResult> on_stream_result(DataResult result);
+  TxnRequest stream_turn_request() const;
+  std::optional<DataResult> on_first_stream_result(DataResult result);
+  std::optional<DataResult> on_consumer_result(TxnResult& result);
+  std::optional<DataResult> on_reader_result(TxnResult& result);
   WaitQueue& end_turn();
   void take_turn(WaitQueue& queue);
   // Opens the stream of a queue with the credentials of this client.

@@ -1,5 +1,6 @@
 #include "net/resp/resp_channels.h"
 
+#include <array>
 #include <span>
 #include <utility>
 #include <vector>
@@ -25,6 +26,7 @@ void write_channel_names(RespWriter& out, ByteView pattern, Handler& node, const
   GlobMatcher glob{std::string(pattern)};
   std::vector<ByteView> names;
   for (const ByteView name : broker.names(pubsub::Topic::Kind::kChannel)) {
+    if (is_notification_channel(name)) continue;
     if (glob.matches(name) && !check_receive(node, caller, name)) names.push_back(name);
   }
   if (glob.exceeded()) return out.error(GlobMatcher::limit_error());
@@ -34,8 +36,24 @@ void write_channel_names(RespWriter& out, ByteView pattern, Handler& node, const
 
 }  // namespace
 
-bool is_notification_channel(ByteView name) {
-  return name.starts_with(kKeyspaceChannels) || name.starts_with(kKeyeventChannels);
+const NotificationPrefixes& notification_prefixes(std::size_t database) {
+  static const auto prefixes = [] {
+    std::array<NotificationPrefixes, kDatabases> all;
+    for (std::size_t i = 0; i < kDatabases; ++i) {
+      const std::string suffix = std::to_string(i) + "__:";
+      all[i] = {"__keyspace@" + suffix, "__keyevent@" + suffix};
+    }
+    return all;
+  }();
+  return prefixes.at(database);
+}
+
+bool is_notification_channel(ByteView name, std::size_t databases) {
+  for (std::size_t database = 0; database < databases && name.starts_with("__key"); ++database) {
+    const auto& [keyspace, keyevent] = notification_prefixes(database);
+    if (name.starts_with(keyspace) || name.starts_with(keyevent)) return true;
+  }
+  return false;
 }
 
 bool is_sentinel_channel(ByteView name) {
@@ -76,11 +94,11 @@ std::optional<Refusal> write_pubsub(RespWriter& out, const RespArgs& args, Handl
                                     const Caller& caller, const pubsub::Broker& broker) {
   using enum pubsub::Topic::Kind;
   if (auto refusal = node.denied(caller, StatusRequest{.needs_login = true})) return refusal;
-  if (is_word(args[1], "channels") && args.size() <= 3) {
+  if ((is_word(args[1], "channels") || is_word(args[1], "shardchannels")) && args.size() <= 3) {
     write_channel_names(out, args.size() == 3 ? args[2] : "*", node, caller, broker);
   } else if (is_word(args[1], "numpat") && args.size() == 2) {
     out.number(std::ssize(broker.names(kPattern)));
-  } else if (is_word(args[1], "numsub")) {
+  } else if (is_word(args[1], "numsub") || is_word(args[1], "shardnumsub")) {
     const auto channels = std::span(args).subspan(2);
     for (const ByteView channel : channels) {
       if (auto refusal = check_receive(node, caller, channel)) return refusal;
@@ -91,16 +109,19 @@ std::optional<Refusal> write_pubsub(RespWriter& out, const RespArgs& args, Handl
       out.number(static_cast<std::int64_t>(broker.count({kChannel, std::string(channel)})));
     }
   } else {
-    out.error("ERR PUBSUB supports only CHANNELS [pattern], NUMSUB [channel ...] and NUMPAT");
+    out.error(
+        "ERR PUBSUB supports only [SHARD]CHANNELS [pattern], [SHARD]NUMSUB [channel ...] and "
+        "NUMPAT");
   }
   return std::nullopt;
 }
 
-void write_message(RespWriter& out, const std::string* pattern, ByteView channel,
+void write_message(RespWriter& out, Subscription kind, ByteView name, ByteView channel,
                    ByteView payload) {
-  out.push(pattern != nullptr ? 4 : 3);
-  out.bulk(pattern != nullptr ? "pmessage" : "message");
-  if (pattern != nullptr) out.bulk(*pattern);
+  constexpr ByteView kTypes[] = {"message", "pmessage", "smessage"};
+  out.push(kind == Subscription::kPattern ? 4 : 3);
+  out.bulk(kTypes[std::to_underlying(kind)]);
+  if (kind == Subscription::kPattern) out.bulk(name);
   out.bulk(channel);
   out.bulk(payload);
 }

@@ -9,6 +9,7 @@
 #include <string>
 #include <string_view>
 
+#include "datatypes/databases.h"
 #include "net/pubsub/broker.h"
 #include "net/resp/resp_commands.h"
 #include "net/service/handler.h"
@@ -17,12 +18,19 @@ namespace capstan::net {
 
 // Each message is matched against every pattern, at a cost of up to the product of their lengths.
 inline constexpr std::size_t kChannelNameBytesMax = 1024;
-inline constexpr std::string_view kKeyspaceChannels = "__keyspace@0__:";
-inline constexpr std::string_view kKeyeventChannels = "__keyevent@0__:";
 inline constexpr std::string_view kSwitchChannel = "+switch-master";
 
+// A shard channel is an ordinary channel whose replies and messages have other names.
+enum class Subscription : std::uint8_t { kChannel, kPattern, kShardChannel };
+
+// The prefixes of the notification channels of a database: __keyspace@N__: and __keyevent@N__:
+struct NotificationPrefixes {
+  std::string keyspace, keyevent;
+};
+const NotificationPrefixes& notification_prefixes(std::size_t database);
+
 // Only the node publishes to these two kinds. Sentinel's channels need no permission or quorum.
-bool is_notification_channel(ByteView name);
+bool is_notification_channel(ByteView name, std::size_t databases = kDatabases);
 bool is_sentinel_channel(ByteView name);
 
 std::optional<Refusal> check_publish(Handler& node, const Caller& caller, ByteView channel);
@@ -34,7 +42,8 @@ std::optional<Refusal> check_receive(Handler& node, const Caller& caller, ByteVi
 std::optional<Refusal> write_pubsub(RespWriter& out, const RespArgs& args, Handler& node,
                                     const Caller& caller, const pubsub::Broker& broker);
 
-// `pattern` is null for a subscription to the channel itself.
-void write_message(RespWriter& out, const std::string* pattern, ByteView channel, ByteView payload);
+// `name` is that of the subscription.
+void write_message(RespWriter& out, Subscription kind, ByteView name, ByteView channel,
+                   ByteView payload);
 
 }  // namespace capstan::net

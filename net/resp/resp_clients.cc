@@ -9,7 +9,7 @@ namespace capstan::net {
 
 std::string ClientInfo::line() const {
   std::string flags;
-  if (channels + patterns > 0) flags += 'P';
+  if (is_subscribed()) flags += 'P';
   if (queued >= 0) flags += 'x';
   if (blocked) flags += 'b';
   std::string text = "id=" + std::to_string(id);
@@ -22,7 +22,7 @@ std::string ClientInfo::line() const {
   add("age", std::to_string(age / kSecond));
   add("idle", std::to_string(idle / kSecond));
   add("flags", flags.empty() ? "N" : flags);
-  add("db", "0");
+  add("db", std::to_string(database));
   add("sub", std::to_string(channels));
   add("psub", std::to_string(patterns));
   add("multi", std::to_string(queued));
@@ -32,6 +32,9 @@ std::string ClientInfo::line() const {
   add("user", user);
   add("resp", std::to_string(protocol));
   add("failover", fails_over ? "1" : "0");
+  add("ssub", std::to_string(shard_channels));
+  add("lib-name", library);
+  add("lib-ver", library_version);
   return text + '\n';
 }
 
@@ -88,7 +91,7 @@ std::expected<ClientFilter, std::string> ClientFilter::of_kill(const RespArgs& a
 
 bool ClientFilter::selects(const ClientInfo& client, bool is_caller) const {
   if (is_caller && skips_caller_) return false;
-  const std::string_view type = client.channels + client.patterns > 0 ? "pubsub" : "normal";
+  const std::string_view type = client.is_subscribed() ? "pubsub" : "normal";
   return (ids_.empty() || ids_.contains(client.id)) && is_word(type_.value_or(type), type) &&
          address_.value_or(client.address) == client.address &&
          user_.value_or(client.user) == client.user;

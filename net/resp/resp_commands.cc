@@ -18,6 +18,8 @@
 #include "datatypes/script_call.h"
 #include "engine/command_check.h"
 #include "net/resp/resp_data.h"
+#include "net/resp/resp_database.h"
+#include "net/resp/resp_json_format.h"
 #include "net/resp/resp_pops.h"
 #include "net/resp/resp_session.h"
 #include "net/resp/resp_sets.h"
@@ -242,12 +244,12 @@ TxnRequest ask_for_keys(const std::string& from, const std::string& to, std::siz
   return ask;
 }
 
-Planned plan_keys(const RespArgs& args) {
-  const auto [from, end] = range_of_glob(args[1]);
+Planned plan_keys_in(const RespArgs& args, Database database) {
+  const auto [from, end] = database.range_of(args[1]);
   const std::string pattern(args[1]);
   RespPlan plan;
   plan.ask = ask_for_keys(from, end, 2'000'000'000);
-  plan.say = [pattern](RespWriter& out, TxnResult& txn) {
+  plan.say = [pattern, database](RespWriter& out, TxnResult& txn) {
     auto& result = std::get<DataResult>(txn.responses.at(0).result);
     if (const auto* error = std::get_if<DataError>(&result.value)) return out.error(error->text);
     GlobMatcher glob(pattern);
@@ -256,17 +258,17 @@ Planned plan_keys(const RespArgs& args) {
       const auto& some = std::get<std::vector<DataResult>>(std::get<DataResult>(page.result).value);
       for (std::size_t i = 0; i + 1 < some.size(); i += 2) {
         const auto& key = std::get<std::string>(some[i].value);
-        if (glob.matches(key)) keys.push_back(&key);
+        if (database.contains(key) && glob.matches(database.name_of(key))) keys.push_back(&key);
         SlicedTask::count_work(1 + key.size() / kBytesPerWork);
       }
     }
     if (glob.exceeded()) return out.error(GlobMatcher::limit_error());
     out.array(keys.size());
-    for (const std::string* key : keys) out.bulk(*key);
+    for (const std::string* key : keys) out.bulk(database.name_of(*key));
   };
   RespPieces pieces{ask_for_keys(from, end, kKeysAtOnce), nullptr};
   pieces.next =
-      [glob = GlobMatcher(pattern), end = end, bytes = std::size_t{0},
+      [glob = GlobMatcher(pattern), database, end = end, bytes = std::size_t{0},
        pages = std::vector<ResponseOp>()](TxnResult& answer) mutable -> std::optional<TxnRequest> {
     auto& result = std::get<DataResult>(answer.responses.at(0).result);
     auto& some = std::get<std::vector<DataResult>>(result.value);
@@ -275,8 +277,9 @@ Planned plan_keys(const RespArgs& args) {
     auto& all =
         pages.emplace_back().result.emplace<DataResult>().value.emplace<std::vector<DataResult>>();
     for (std::size_t i = 0; i + 1 < some.size(); i += 2) {
-      if (!glob.matches(std::get<std::string>(some[i].value))) continue;
-      bytes += kElementCost + std::get<std::string>(some[i].value).size();
+      const auto& key = std::get<std::string>(some[i].value);
+      if (!database.contains(key) || !glob.matches(database.name_of(key))) continue;
+      bytes += kElementCost + key.size();
       all.push_back(std::move(some[i]));
       all.push_back(std::move(some[i + 1]));
     }
@@ -287,13 +290,15 @@ Planned plan_keys(const RespArgs& args) {
                                           std::to_string(kKeysReplyBytesMax) + " bytes. Use SCAN"};
       return std::nullopt;
     }
-    if (more) return ask_for_keys(last + '\0', end, kKeysAtOnce);
+    if (more) return ask_for_keys(database.resume_at(last + '\0'), end, kKeysAtOnce);
     answer.responses = std::move(pages);
     return std::nullopt;
   };
   plan.pieces = std::move(pieces);
   return plan;
 }
+
+Planned plan_keys(const RespArgs& args) { return plan_keys_in(args, Database()); }
 
 // ---- All of them --------------------------------------------------------------------------------
 
@@ -363,6 +368,9 @@ std::vector<RespCommand> all_commands() {
   }
   for (RespCommand& command : all) {
     using enum BorrowedCommand::Kind;
+    if (command.name == "copy") command.database_plan = plan_copy;
+    if (command.name == "json.get") command.database_plan = plan_json_get;
+    if (command.name == "keys") command.database_plan = plan_keys_in;
     if (command.plan == plan_get) command.borrowed = {kGet};
     if (command.plan == plan_set) command.borrowed = {kPut};
     const DataCommand* data = command.plan == plan_data ? find_data_command(command.name) : nullptr;

@@ -52,6 +52,7 @@ inline std::unexpected<std::string> not_a_number() {
   return resp_error("ERR value is not an integer or out of range");
 }
 
+class Database;
 class RespSession;
 
 struct RespCommand {
@@ -71,10 +72,13 @@ struct RespCommand {
     kSubscribed = 2,  // RESP2 allows the command after SUBSCRIBE
     kDatabase = 4,    // the handler uses the selected database
     kPublishes = 8,   // the command waits while a peer is behind with earlier messages
+    kSharded = 16,    // an alias of a pub/sub command; scripts of cluster version 3 do not know it
   };
   int flags = 0;
   // Set if the command can run in a batch. It has no arguments here.
   std::optional<BorrowedCommand> borrowed = {};
+  // Replaces `plan` in a numbered database (net/resp/resp_database.h), and translates its own keys.
+  std::expected<RespPlan, std::string> (*database_plan)(const RespArgs&, Database) = nullptr;
 
   bool fits(std::size_t args) const {
     const int count = static_cast<int>(args);

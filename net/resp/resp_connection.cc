@@ -58,7 +58,9 @@ bool RespSession::fail_over(std::uint64_t slot) {
 void RespSession::sentinel(const RespArgs& args) {
   const Topology topology = context().handler.topology();  // may announce a new primary
   say([&](RespWriter& out) {
-    if (write_sentinel(out, args, topology)) broker().note_sentinel_client(host(), context().now);
+    if (write_sentinel(out, args, topology, context().counts.resp_requests)) {
+      broker().note_sentinel_client(host(), context().now);
+    }
   });
 }
 
@@ -69,21 +71,37 @@ void RespSession::role(const RespArgs& args) {
 // ---- CLIENT -------------------------------------------------------------------------------------
 
 void RespSession::client(const RespArgs& args) {
-  if (is_word(args[1], "setname") && args.size() == 3) {
+  const auto is = [&](std::string_view word) { return is_word(args[1], word); };
+  const auto assign = [&](std::string& field) {
+    run_local(args, [&field, value = std::string(args.back())](RespWriter& out) mutable {
+      field.swap(value);
+      out.simple("OK");
+    });
+  };
+  if (is("setname") && args.size() == 3) {
     if (std::ranges::any_of(args[2], [](char c) { return c < '!' || c > '~'; })) {
-      return say_error("ERR Client names cannot contain spaces, newlines or special characters.");
+      return fail(args, "ERR Client names cannot contain spaces, newlines or special characters.");
     }
-    name_ = args[2].substr(0, 256);
-    return say_ok();
+    return assign(name_);
   }
-  if (is_word(args[1], "getname")) {
-    return say([this](RespWriter& out) { name_.empty() ? out.null() : out.bulk(name_); });
+  if (is("setinfo")) {
+    if (args.size() == 4 && is_word(args[2], "lib-name")) return assign(library_);
+    if (args.size() == 4 && is_word(args[2], "lib-ver")) return assign(library_version_);
+    return reject("ERR CLIENT SETINFO supports only LIB-NAME name and LIB-VER version");
   }
-  if (is_word(args[1], "setinfo")) return say_ok();  // the name and version of a library
-  if (is_word(args[1], "id")) return say([this](RespWriter& out) { out.number(id_); });
-  if (is_word(args[1], "list")) return list_clients(args);
-  if (is_word(args[1], "kill")) return kill_clients(args);
-  say_error("ERR CLIENT supports only SETNAME, GETNAME, SETINFO, ID, LIST and KILL");
+  if (is("getname")) {
+    return run_local(args,
+                     [this](RespWriter& out) { name_.empty() ? out.null() : out.bulk(name_); });
+  }
+  if (is("id")) return run_local(args, [this](RespWriter& out) { out.number(id_); });
+  if (is("info") && args.size() == 2) {
+    return run_local(args, [this](RespWriter& out) { out.verbatim(client_info().line()); });
+  }
+  if (is("list")) return describe(args, std::bind_front(&RespSession::list_clients, this));
+  if (is("kill")) {
+    return multi_ ? reject("ERR client|kill is not allowed in a transaction") : kill_clients(args);
+  }
+  reject("ERR CLIENT supports only SETNAME, GETNAME, SETINFO, ID, INFO, LIST and KILL");
 }
 
 ClientInfo RespSession::client_info() const {
@@ -92,10 +110,14 @@ ClientInfo RespSession::client_info() const {
           .name = name_,
           .user = user().empty() ? "default" : user(),
           .command = last_command_ != nullptr ? last_command_->name : "NULL",
+          .library = library_,
+          .library_version = library_version_,
           .age = context().now - opened_,
           .idle = context().now - last_input_,
-          .channels = listener_ ? listener_->channel_count() : 0,
-          .patterns = listener_ ? listener_->pattern_count() : 0,
+          .database = database_,
+          .channels = listener_ ? listener_->count(Subscription::kChannel) : 0,
+          .patterns = listener_ ? listener_->count(Subscription::kPattern) : 0,
+          .shard_channels = listener_ ? listener_->count(Subscription::kShardChannel) : 0,
           .output_bytes = output_bytes(),
           .total_bytes = account().usage().total(),
           .queued = multi_ ? std::ssize(queued_) : -1,
@@ -107,12 +129,9 @@ ClientInfo RespSession::client_info() const {
 // Without the root role, a user reaches only its own connections.
 std::expected<std::vector<RespSession*>, std::string> RespSession::select_clients(
     const std::expected<ClientFilter, std::string>& filter) {
-  Handler& node = context().handler;
-  if (auto refusal = node.denied(caller(token_), StatusRequest{.needs_login = true})) {
-    return resp_error(error_of(refused(*std::move(refusal))));
-  }
+  if (auto refusal = login_refusal()) return resp_error(error_of(refused(*std::move(refusal))));
   if (!filter) return resp_error(filter.error());
-  const bool is_root = !node.denied(caller(token_), HashRequest{});
+  const bool is_root = has_root_role();
   std::vector<RespSession*> selected;
   for (const auto& [id, session] : context().resp_sessions) {
     if (session->end_slot_ == kNoEndSlot && (is_root || session->user() == user()) &&
@@ -123,12 +142,12 @@ std::expected<std::vector<RespSession*>, std::string> RespSession::select_client
   return selected;
 }
 
-void RespSession::list_clients(const RespArgs& args) {
+void RespSession::list_clients(RespWriter& out, const RespArgs& args) {
   const auto clients = select_clients(ClientFilter::of_list(args));
-  if (!clients) return say_error(clients.error());
+  if (!clients) return out.error(clients.error());
   std::string text;
   for (const RespSession* session : *clients) text += session->client_info().line();
-  say([&](RespWriter& out) { out.verbatim(text); });
+  out.verbatim(text);
 }
 
 void RespSession::kill_clients(const RespArgs& args) {

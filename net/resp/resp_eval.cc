@@ -32,10 +32,12 @@ void RespSession::eval(const RespArgs& args, bool by_digest, Kind kind) {
   if (!by_digest && !refusal) cache.add(call->source);
   call->read_only = kind == Kind::kRead;
   call->protocol = version_;
+  call->database = database().number();
   RespPlan plan = plan_script(*call, [this](ByteView channel, ByteView payload) {
     if (!check_publish(context().handler, caller(token_), channel))
       broker().publish(channel, payload);
   });
+  if (auto error = place_script(plan)) return fail(args, *std::move(error));
   if (!multi_) return run_plan(std::move(plan), kind);
   if (by_digest) queued_bytes_ += call->source.size();
   queue(std::move(plan), kind, args);

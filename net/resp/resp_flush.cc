@@ -19,10 +19,11 @@ std::optional<RequestBody> FlushSteps::operator()(Reply& reply) {
     KeyspaceRules rules;
     for (const KeyspaceRule& rule : keyspaces->rules) rules.set(rule);
     const std::string zero(1, '\0');
-    for (RangePart& part : parts_of(rules, {zero, zero})) {
-      remaining_.push_back(std::move(part.range));
+    std::vector<RangePart> parts = parts_of(rules, {zero, zero});
+    parts.back().range.end.clear();
+    for (const RangePart& part : parts) {
+      for (KeyRange& range : database_.parts_of(part.range)) remaining_.push_back(std::move(range));
     }
-    remaining_.back().end.clear();
   } else {
     auto& result = std::get<DataResult>(std::get<TxnResult>(reply.body).responses.at(0).result);
     if (auto* next = std::get_if<std::string>(&result.value)) {

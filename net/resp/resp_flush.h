@@ -11,7 +11,7 @@
 
 #include "core/api/reply.h"
 #include "core/api/request.h"
-#include "net/resp/resp_commands.h"
+#include "net/resp/resp_database.h"
 
 namespace capstan::net {
 
@@ -20,11 +20,13 @@ bool is_valid_flush(const RespArgs& args);
 
 class FlushSteps {
  public:
+  explicit FlushSteps(Database database) : database_(database) {}
   static RequestBody first() { return KeyspaceRequest{}; }
   // Takes the successful reply to the previous request. nullopt: the flush is complete.
   std::optional<RequestBody> operator()(Reply& reply);
 
  private:
+  Database database_;
   std::deque<KeyRange> remaining_;  // each lies in one replication group; no end means no bound
 };
 

@@ -5,13 +5,14 @@
 #include <utility>
 
 #include "core/api/key_range.h"
+#include "core/util/ascii.h"
+#include "net/resp/resp_database.h"
 #include "net/service/json_text.h"
 
 namespace capstan::net {
 namespace {
 
 constexpr std::int64_t kOfStream = -1;
-constexpr std::string_view kOfKey = kKeyspaceChannels, kOfEvent = kKeyeventChannels;
 
 pubsub::Topic topic_of(ByteView name, bool pattern) {
   using enum pubsub::Topic::Kind;
@@ -20,21 +21,18 @@ pubsub::Topic topic_of(ByteView name, bool pattern) {
 
 std::size_t bytes_in_broker(ByteView name) { return 256 + 2 * name.size(); }
 
-bool wants_patterns(const RespArgs& args) { return args[0][0] == 'p' || args[0][0] == 'P'; }
+Subscription subscription_of(const RespArgs& args) {
+  const RespCommand& command = *find_resp_command(args[0]);
+  if ((command.flags & RespCommand::kSharded) != 0) return Subscription::kShardChannel;
+  return command.name.starts_with('p') ? Subscription::kPattern : Subscription::kChannel;
+}
+
+bool wants_patterns(const RespArgs& args) {
+  return subscription_of(args) == Subscription::kPattern;
+}
 
 bool ends_before(const std::string& a, const std::string& b) {
   return !a.empty() && (b.empty() || a < b);
-}
-
-void say_count(RespWriter& out, std::string_view what, const ByteView* name, std::size_t count) {
-  out.push(3);
-  out.bulk(what);
-  if (name != nullptr) {
-    out.bulk(*name);
-  } else {
-    out.null();
-  }
-  out.number(static_cast<std::int64_t>(count));
 }
 
 }  // namespace
@@ -44,16 +42,31 @@ void say_count(RespWriter& out, std::string_view what, const ByteView* name, std
 // Of which keys this may tell; nullopt: it receives no notifications.
 std::optional<RespListener::Keys> RespListener::keys_of(ByteView name, bool pattern) {
   const std::string begins = pattern ? glob_prefix(name) : std::string(name);
-  if (ByteView(begins).starts_with(kOfKey)) {
-    std::string key = begins.substr(kOfKey.size());
-    if (!pattern) return Keys{key, key + '\0'};
-    std::string end = key.empty() ? "" : end_of_prefix(key);
+  const auto with_prefix = [](const std::string& prefix) {
+    std::string end = prefix.empty() ? "" : end_of_prefix(prefix);
     if (end == std::string(1, '\0')) end.clear();
-    return Keys{std::move(key), std::move(end)};
+    return Keys{prefix, std::move(end)};
+  };
+  for (std::size_t database = 0; database < kDatabases; ++database) {
+    const auto& [keyspace, keyevent] = notification_prefixes(database);
+    if (begins.starts_with(keyspace)) {
+      const std::string key = database_prefix(database) + begins.substr(keyspace.size());
+      return pattern ? with_prefix(key) : Keys{key, key + '\0'};
+    }
+    if (begins.starts_with(keyevent)) return with_prefix(database_prefix(database));
+    if (pattern && (keyspace.starts_with(begins) || keyevent.starts_with(begins))) return Keys{};
   }
-  const bool may_match = pattern && (kOfKey.starts_with(begins) || kOfEvent.starts_with(begins));
-  if (may_match || ByteView(begins).starts_with(kOfEvent)) return Keys{};
   return std::nullopt;
+}
+
+// As in Redis, shard channels are counted separately.
+void RespListener::confirm(const RespArgs& args, const ByteView* name, RespWriter& out) const {
+  const std::size_t sharded = count(Subscription::kShardChannel);
+  const bool is_sharded = subscription_of(args) == Subscription::kShardChannel;
+  out.push(3);
+  out.bulk(ascii_lower(args[0]));
+  name != nullptr ? out.bulk(*name) : out.null();
+  out.number(static_cast<std::int64_t>(is_sharded ? sharded : total() - sharded));
 }
 
 std::optional<std::string> RespListener::subscribe(const RespArgs& args, RespWriter& out) {
@@ -71,7 +84,7 @@ std::optional<std::string> RespListener::subscribe(const RespArgs& args, RespWri
     keys->from = std::min(keys->from, more->from);
     if (ends_before(keys->to, more->to)) keys->to = more->to;
   }
-  std::set<std::string>& names = pattern ? patterns_ : channels_;
+  Names& names = names_[std::to_underlying(subscription_of(args))];
   if (bytes > kRespChannelBytesMax ||
       names.size() + args.size() - 1 > (pattern ? kRespPatternsMax : kRespChannelsMax)) {
     return "ERR refused: a connection can subscribe to at most " +
@@ -89,32 +102,31 @@ std::optional<std::string> RespListener::subscribe(const RespArgs& args, RespWri
   }
   for (const ByteView name : std::span(args).subspan(1)) {
     if (names.emplace(name).second) added(name, pattern);
-    say_count(out, pattern ? "psubscribe" : "subscribe", &name,
-              channels_.size() + patterns_.size());
+    confirm(args, &name, out);
   }
   return std::nullopt;
 }
 
 void RespListener::unsubscribe(const RespArgs& args, RespWriter& out) {
   const bool pattern = wants_patterns(args);
-  std::set<std::string>& names = pattern ? patterns_ : channels_;
+  Names& names = names_[std::to_underlying(subscription_of(args))];
   if (args.size() == 1 && names.empty()) {
-    return say_count(out, pattern ? "punsubscribe" : "unsubscribe", nullptr,
-                     channels_.size() + patterns_.size());
+    return confirm(args, nullptr, out);
   }
-  const std::set<std::string> all = args.size() == 1 ? names : std::set<std::string>();
+  const Names all = args.size() == 1 ? names : Names();
   RespArgs gone(args.begin() + 1, args.end());
   gone.insert(gone.end(), all.begin(), all.end());
   for (const ByteView name : gone) {
     if (names.erase(std::string(name)) > 0) removed(name, pattern);
-    say_count(out, pattern ? "punsubscribe" : "unsubscribe", &name,
-              channels_.size() + patterns_.size());
+    confirm(args, &name, out);
   }
 }
 
 void RespListener::added(ByteView name, bool pattern) {
   bytes_ += name.size();
-  if (keys_of(name, pattern)) ++watching_;
+  if (keys_of(name, pattern) && ++watching_ == 1) {
+    broker_.subscribe(topic_of(kKeyMissChannel, false), subscriber_);
+  }
   if (is_notification_channel(name)) return;
   broker_.subscribe(topic_of(name, pattern), subscriber_);
   broker_bytes_ += bytes_in_broker(name);
@@ -123,6 +135,7 @@ void RespListener::added(ByteView name, bool pattern) {
 void RespListener::removed(ByteView name, bool pattern) {
   bytes_ -= name.size();
   if (keys_of(name, pattern) && --watching_ == 0) {
+    broker_.unsubscribe(topic_of(kKeyMissChannel, false), subscriber_);
     stream_.reset();
     keys_.reset();
     watches_.clear();
@@ -130,13 +143,17 @@ void RespListener::removed(ByteView name, bool pattern) {
     next_ = event_bytes_ = 0;
   }
   if (is_notification_channel(name)) return;
-  broker_.unsubscribe(topic_of(name, pattern), subscriber_);
   broker_bytes_ -= bytes_in_broker(name);
+  const bool has_alias = names(Subscription::kChannel).contains(name) ||
+                         names(Subscription::kShardChannel).contains(name);
+  if (pattern || !has_alias) broker_.unsubscribe(topic_of(name, pattern), subscriber_);
 }
 
 RespListener::~RespListener() {
-  for (const std::string& name : channels_) removed(name, false);
-  for (const std::string& name : patterns_) removed(name, true);
+  for (Names& all : names_) {
+    const bool pattern = &all == &names(Subscription::kPattern);
+    for (const std::string& name : std::exchange(all, {})) removed(name, pattern);
+  }
 }
 
 std::optional<Refusal> RespListener::check(const RespArgs& args, Handler& node,
@@ -146,7 +163,7 @@ std::optional<Refusal> RespListener::check(const RespArgs& args, Handler& node,
     if (keys_of(name, pattern)) continue;
     if (name.starts_with("__keyspace@") || name.starts_with("__keyevent@")) {
       return Refusal{Reason::kInvalid,
-                     "refused: only database 0 exists. Use __keyspace@0__:KEY or "
+                     "refused: only databases 0 to 15 exist. Use a name like __keyspace@0__:KEY or "
                      "__keyevent@0__:EVENT"};
     }
     if (auto refusal = check_subscribe(node, caller, name, pattern)) return refusal;
@@ -161,8 +178,9 @@ bool RespListener::has_lost_quorum(const Handler& node) const {
            node.mode_of(name) == Mode::kCp;
   };
   return (keys_ && node.mode_of(keys_->from) == Mode::kCp) ||
-         std::ranges::any_of(channels_, is_cp) ||
-         std::ranges::any_of(patterns_, is_cp, glob_prefix);
+         std::ranges::any_of(names(Subscription::kChannel), is_cp) ||
+         std::ranges::any_of(names(Subscription::kShardChannel), is_cp) ||
+         std::ranges::any_of(names(Subscription::kPattern), is_cp, glob_prefix);
 }
 
 // ---- What happens -------------------------------------------------------------------------------
@@ -222,10 +240,12 @@ std::optional<std::string> RespListener::take(WatchMessage message) {
 }
 
 std::optional<std::string> RespListener::tell(RespWriter& out, const std::string& said,
-                                              std::size_t bytes) {
+                                              std::size_t bytes, NotifyMask mask) {
   while (stream_ && said.size() < bytes) {
     if (next_ < events_.size()) {
-      tell(events_[next_++], out);
+      const KeyValue& event = events_[next_++].kv;
+      if (event.version == 1) notify(event.key, "new", mask, out);
+      notify(event.key, event.value, mask, out);
       continue;
     }
     events_ = std::vector<WatchEvent>();
@@ -237,15 +257,31 @@ std::optional<std::string> RespListener::tell(RespWriter& out, const std::string
   return std::nullopt;
 }
 
-void RespListener::tell(const WatchEvent& event, RespWriter& out) const {
-  publish(std::string(kOfKey) + event.kv.key, event.kv.value, out);
-  publish(std::string(kOfEvent) + event.kv.value, event.kv.key, out);
+void RespListener::notify(ByteView key, ByteView event, NotifyMask mask, RespWriter& out) const {
+  const std::size_t number = database_of(key);
+  const Database database(number);
+  if (!mask.selects(event) || !database.contains(key)) return;
+  const auto& [keyspace, keyevent] = notification_prefixes(number);
+  if (mask.has('K')) publish(std::string(keyspace).append(database.name_of(key)), event, out);
+  if (mask.has('E')) publish(std::string(keyevent).append(event), database.name_of(key), out);
 }
 
 void RespListener::publish(const std::string& channel, ByteView text, RespWriter& out) const {
-  if (channels_.contains(channel)) write_message(out, nullptr, channel, text);
-  for (const std::string& pattern : patterns_) {
-    if (matches_glob(pattern, channel)) write_message(out, &pattern, channel, text);
+  deliver({}, channel, text, out);
+  for (const std::string& pattern : names(Subscription::kPattern)) {
+    if (matches_glob(pattern, channel)) {
+      write_message(out, Subscription::kPattern, pattern, channel, text);
+    }
+  }
+}
+
+void RespListener::deliver(const pubsub::Topic& topic, ByteView channel, ByteView payload,
+                           RespWriter& out) const {
+  if (topic.kind == pubsub::Topic::Kind::kPattern) {
+    return write_message(out, Subscription::kPattern, topic.name, channel, payload);
+  }
+  for (const Subscription kind : {Subscription::kChannel, Subscription::kShardChannel}) {
+    if (names(kind).contains(channel)) write_message(out, kind, channel, channel, payload);
   }
 }
 

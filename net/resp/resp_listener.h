@@ -1,13 +1,14 @@
 // Redis's keyspace notifications on one connection: the channels and patterns it has subscribed to,
 // and what they are told of (engine/key_events.h).
 //
-//   __keyspace@0__:KEY     what became of this key         "set", "del", "expired", ...
-//   __keyevent@0__:EVENT   to which key that has happened
+//   __keyspace@N__:KEY     what became of this key         "set", "del", "expired", ...
+//   __keyevent@N__:EVENT   to which key that has happened
 //
 // These subscriptions share one watch, so that their events are in order. Its range holds the keys
 // of all of them. The listener registers every other channel and pattern with the broker.
 #pragma once
 
+#include <array>
 #include <cstddef>
 #include <cstdint>
 #include <functional>
@@ -16,9 +17,11 @@
 #include <optional>
 #include <set>
 #include <string>
+#include <utility>
 
 #include "core/api/watch.h"
 #include "net/resp/resp_channels.h"
+#include "net/resp/resp_notify_mask.h"
 
 namespace capstan::net {
 
@@ -47,15 +50,18 @@ class RespListener {
   // UNSUBSCRIBE or PUNSUBSCRIBE: of these, or of all.
   void unsubscribe(const RespArgs& args, RespWriter& out);
 
-  bool empty() const { return channels_.empty() && patterns_.empty(); }
-  std::size_t channel_count() const { return channels_.size(); }
-  std::size_t pattern_count() const { return patterns_.size(); }
-  std::size_t memory_bytes() const {
-    return bytes_ + 64 * (channels_.size() + patterns_.size()) + event_bytes_ + broker_bytes_;
-  }
+  bool empty() const { return total() == 0; }
+  std::size_t count(Subscription kind) const { return names(kind).size(); }
+  std::size_t memory_bytes() const { return bytes_ + 64 * total() + event_bytes_ + broker_bytes_; }
 
   // Appends what is to be told, about `bytes` of it. An error: it was the last.
-  std::optional<std::string> tell(RespWriter& out, const std::string& said, std::size_t bytes);
+  std::optional<std::string> tell(RespWriter& out, const std::string& said, std::size_t bytes,
+                                  NotifyMask mask);
+  // Appends the messages for one event of a stored key.
+  void notify(ByteView key, ByteView event, NotifyMask mask, RespWriter& out) const;
+  // Appends the messages for a subscription that the broker has matched.
+  void deliver(const pubsub::Topic& topic, ByteView channel, ByteView payload,
+               RespWriter& out) const;
 
  private:
   struct Keys {  // [from, to); `to` empty: no end
@@ -64,9 +70,13 @@ class RespListener {
   static std::optional<Keys> keys_of(ByteView name, bool pattern);
   std::optional<std::string> watch(const Keys& keys);
   std::optional<std::string> take(WatchMessage message);
-  void tell(const WatchEvent& event, RespWriter& out) const;
   void publish(const std::string& channel, ByteView text, RespWriter& out) const;
 
+  using Names = std::set<std::string, std::less<>>;
+  const Names& names(Subscription kind) const { return names_[std::to_underlying(kind)]; }
+  std::size_t total() const { return names_[0].size() + names_[1].size() + names_[2].size(); }
+  void confirm(const RespArgs& args, const ByteView* name, RespWriter& out) const;
+  // Call these after the change of `names_`.
   void added(ByteView name, bool pattern);
   void removed(ByteView name, bool pattern);
 
@@ -76,7 +86,7 @@ class RespListener {
   const OpenStream open_stream_;
   std::size_t watching_ = 0;             // subscriptions that need the stream
   std::unique_ptr<WatchStream> stream_;  // null while there are none
-  std::set<std::string> channels_, patterns_;
+  std::array<Names, 3> names_;           // by Subscription
   std::size_t bytes_ = 0;  // of their names
   std::optional<Keys> keys_;
   // By number; each tells what happened up to where the next begins.

@@ -35,6 +35,10 @@ struct PopCommand {
   const std::string* destination() const {
     return format == Format::kElement ? &after_keys.front() : nullptr;
   }
+  // The consumer group of XREADGROUP, or null.
+  const std::string* group() const {
+    return before_keys.front() == "xreadgroup" ? &before_keys[2] : nullptr;
+  }
   RequestOp pop_from(std::span<const std::string> sources) const;
   // LLEN or ZCARD.
   RequestOp size_of(const std::string& key) const;

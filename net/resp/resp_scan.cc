@@ -14,8 +14,7 @@ constexpr std::size_t kScanKeysMax = 10'000;
 
 }  // namespace
 
-std::expected<RespQuestion, std::string> ask_to_scan(const RespArgs& args, char within,
-                                                     RespCursors& cursors) {
+Planned plan_scan(const RespArgs& args, char within, RespCursors& cursors, Database database) {
   const std::size_t first = within == '\0' ? 1 : 2;
   const std::optional<std::int64_t> cursor = resp_number(args[first]);
   std::string pattern = "*";
@@ -49,42 +48,44 @@ std::expected<RespQuestion, std::string> ask_to_scan(const RespArgs& args, char 
   DataRequest data;
   if (within == '\0') {
     // Only where the pattern can match: it may be a keyspace that answers while others do not.
-    KeyRange keys = range_of_glob(pattern);
+    KeyRange keys = database.range_of(pattern);
     data = {{"list", std::max(from, keys.key), std::move(keys.end), limit}};
   } else {
     data = {{"part", std::string(args[1]), std::string(1, within), from, limit}};
+    if (auto error = database.translate(data.args[1])) return resp_error(*std::move(error));
+    database = Database();  // elements have no prefix
   }
   TxnRequest txn;
   txn.in_order = true;
   txn.success.push_back({std::move(data)});
-  return RespQuestion{
-      std::move(txn), [&cursors, pattern, wanted, most, within](RespWriter& out, Reply& reply) {
-        auto& result = std::get<DataResult>(std::get<TxnResult>(reply.body).responses.at(0).result);
-        if (const auto* problem = std::get_if<DataError>(&result.value)) {
-          return out.error(problem->text);
-        }
-        auto found = listed(result);
-        std::uint64_t next = 0;
-        if (found.size() > most) {
-          next = cursors.add(std::move(found.back().first));
-          found.pop_back();
-        }
-        GlobMatcher glob(pattern);
-        std::erase_if(found, [&](const auto& one) {
-          return (wanted &&
-                  !std::ranges::equal(*wanted, one.second, {}, lower_letter, lower_letter)) ||
-                 !glob.matches(one.first);
-        });
-        if (glob.exceeded()) return out.error(GlobMatcher::limit_error());
-        const bool values = within == 'h' || within == 'z';
-        out.array(2);
-        out.bulk(std::to_string(next));
-        out.array(found.size() * (values ? 2 : 1));
-        for (const auto& [name, value] : found) {
-          out.bulk(name);
-          if (values) out.bulk(value);
-        }
-      }};
+  return RespPlan{std::move(txn), [=, &cursors](RespWriter& out, TxnResult& page) {
+                    auto& result = std::get<DataResult>(page.responses.at(0).result);
+                    if (const auto* problem = std::get_if<DataError>(&result.value)) {
+                      return out.error(problem->text);
+                    }
+                    auto found = listed(result);
+                    std::uint64_t next = 0;
+                    if (found.size() > most) {
+                      next = cursors.add(database.resume_at(std::move(found.back().first)));
+                      found.pop_back();
+                    }
+                    GlobMatcher glob(pattern);
+                    std::erase_if(found, [&](const auto& one) {
+                      return (wanted && !std::ranges::equal(*wanted, one.second, {}, lower_letter,
+                                                            lower_letter)) ||
+                             !database.contains(one.first) ||
+                             !glob.matches(database.name_of(one.first));
+                    });
+                    if (glob.exceeded()) return out.error(GlobMatcher::limit_error());
+                    const bool values = within == 'h' || within == 'z';
+                    out.array(2);
+                    out.bulk(std::to_string(next));
+                    out.array(found.size() * (values ? 2 : 1));
+                    for (const auto& [name, value] : found) {
+                      out.bulk(database.name_of(name));
+                      if (values) out.bulk(value);
+                    }
+                  }};
 }
 
 }  // namespace capstan::net

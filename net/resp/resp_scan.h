@@ -5,13 +5,12 @@
 #include <expected>
 #include <string>
 
-#include "net/resp/resp_waits.h"
+#include "net/resp/resp_database.h"
 #include "net/service/resp_cursors.h"
 
 namespace capstan::net {
 
 // `within`: the type of the collection, '\0' for the keys. The cursors outlive the answer.
-std::expected<RespQuestion, std::string> ask_to_scan(const RespArgs& args, char within,
-                                                     RespCursors& cursors);
+Planned plan_scan(const RespArgs& args, char within, RespCursors& cursors, Database database);
 
 }  // namespace capstan::net

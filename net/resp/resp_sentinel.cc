@@ -6,6 +6,8 @@
 #include <utility>
 #include <vector>
 
+#include "core/util/random.h"
+
 namespace capstan::net {
 namespace {
 
@@ -46,9 +48,30 @@ void write_sentinels(RespWriter& out, const Topology& topology) {
   }
 }
 
+// No negative answer suits all clients. Predis gives up after nil, redis-rb after an error, and
+// Perl's client after an error or a disconnect. The query of Predis, which Perl spells alike,
+// therefore gets another node: any ready node accepts writes, and Predis asks again if it does not.
+// The others keep nil, because the next Sentinel can also announce the client to the primary.
+bool gives_up_after_nil(const RespArgs& args) {
+  return args[0] == "SENTINEL" && args[1] == "get-master-addr-by-name";
+}
+
+// The connected peers are known to be unready, so the others come first. Null without peers.
+const Topology::Node* next_node_to_try(const Topology& topology, std::uint64_t seed) {
+  std::vector<const Topology::Node*> candidates;
+  for (const bool connected : {false, true}) {
+    for (const Topology::Node& node : topology.nodes) {
+      if (!node.self && node.connected == connected) candidates.push_back(&node);
+    }
+    if (!candidates.empty()) return candidates[Rng(seed).below(candidates.size())];
+  }
+  return nullptr;
+}
+
 }  // namespace
 
-bool write_sentinel(RespWriter& out, const RespArgs& args, const Topology& topology) {
+bool write_sentinel(RespWriter& out, const RespArgs& args, const Topology& topology,
+                    std::uint64_t seed) {
   const Topology::Node* primary = topology.primary();
   const auto is = [&](std::string_view word) { return args.size() == 3 && is_word(args[1], word); };
   if (args.size() == 2 && is_word(args[1], "masters")) {
@@ -57,6 +80,7 @@ bool write_sentinel(RespWriter& out, const RespArgs& args, const Topology& topol
     return primary != nullptr;
   }
   if (is("get-master-addr-by-name")) {
+    if (primary == nullptr && gives_up_after_nil(args)) primary = next_node_to_try(topology, seed);
     if (primary == nullptr || args[2] != topology.service) {
       out.null_array();  // the client asks the next Sentinel
       return false;

@@ -11,8 +11,9 @@
 
 namespace capstan::net {
 
-// SENTINEL. Returns whether the reply names the primary.
-bool write_sentinel(RespWriter& out, const RespArgs& args, const Topology& topology);
+// SENTINEL. Returns whether the reply names the primary. `seed` must differ between calls.
+bool write_sentinel(RespWriter& out, const RespArgs& args, const Topology& topology,
+                    std::uint64_t seed);
 // A node that accepts no writes appears as a replica without a master.
 void write_role(RespWriter& out, bool accepts_writes);
 

@@ -165,7 +165,8 @@ std::size_t RespSession::run_some(std::span<const RespRequest> requests) {
     return 0;
   }
   last_command_ = command;
-  if (command != nullptr && command->borrowed && !multi_ && !listener_ && !other_database_) {
+  if (command != nullptr && command->borrowed && !multi_ && !listener_ && !select_failed_ &&
+      database_ == 0 && !wants_key_misses(broker())) {
     Batch batch(*this, *command, requests);
     context().handler.run_batch(caller(token_), epoch_, batch);
     context().counts.resp_requests += batch.served();
@@ -237,6 +238,8 @@ bool RespSession::yields_to_waiters(const RespCommand* command, const RespArgs& 
   };
   // An earlier command of this connection may still be pushing.
   const bool yields = std::ranges::any_of(keys, [&](ByteView key) {
+    std::string stored;  // a watched key has its prefix already
+    if (database_ != 0 && name != "exec") key = stored.append(database().prefix()).append(key);
     return asked_ > 0 ? has_waiters(context(), key) : is_serving_waiters(context(), key, wake_up);
   });
   if (!yields || asked_ > 0 || context().now - yields_since_.value_or(context().now) > kYieldMax) {
@@ -274,6 +277,7 @@ void RespSession::update_account() {
   set_needs_reply(!pipe_.empty() && !pipe_.front().ready);
   account().set(MemoryUse::kState,
                 transaction_memory_ + std::min(queued_bytes_, context().options.request_bytes_max) +
+                    name_.size() + library_.size() + library_version_.size() +
                     (listener_ ? listener_->memory_bytes() : 0));
 }
 
@@ -443,6 +447,12 @@ void RespSession::block(PopCommand command) {
     return say_error("ERR refused: a blocking command can wait for at most " +
                      std::to_string(kBlockedKeysMax) + " keys");
   }
+  std::optional<std::string> error;
+  if (command.destination() != nullptr) error = database().translate(command.after_keys.front());
+  for (std::string& key : command.keys) {
+    if (!error) error = database().translate(key);
+  }
+  if (error) return say_error(*std::move(error));
   if (const Micros after = context().options.redis_redelivery) command.enable_redelivery(after);
   blocked_slot_ = first_ + pipe_.size();
   // The charge also tells the memory budget that the client waits for the node and is not stalled.
@@ -501,6 +511,7 @@ void RespSession::advance_blocked() {
       if (pop.command().redelivers()) {
         self->deliveries_.add(self->blocked_slot_, *result, self->caller(self->token_));
       }
+      self->database().translate(pop.command().before_keys.front(), *result);
       self->unblock([&](RespWriter& out) { pop.command().write_reply(out, *result); });
     } else {
       return self->wake();

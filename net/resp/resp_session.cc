@@ -7,6 +7,7 @@
 
 #include "core/util/check.h"
 #include "core/util/limits.h"
+#include "datatypes/script_call.h"
 #include "engine/auth.h"
 #include "net/resp/resp_about.h"
 #include "net/resp/resp_absent.h"
@@ -89,10 +90,10 @@ std::span<const RespCommand> RespSession::connection_commands() {
   static constexpr std::array kCommands{
       connection_command<&RespSession::log_in>("auth", -2),
       connection_command<&RespSession::capstan>("capstan", -2),
-      connection_command<&RespSession::client>("client", -2),
-      connection_command<&RespSession::describe, say_commands>("command", -1),
-      connection_command<&RespSession::describe, say_config>("config", -2),
-      connection_command<&RespSession::dbsize>("dbsize", 1, kDatabase),
+      connection_command<&RespSession::client>("client", -2, kInMulti),
+      connection_command<&RespSession::describe, say_commands>("command", -1, kInMulti),
+      connection_command<&RespSession::config>("config", -2, kInMulti),
+      connection_command<&RespSession::dbsize>("dbsize", 1, kInMulti | kDatabase),
       connection_command<&RespSession::discard>("discard", 1, kInMulti),
       connection_command<&RespSession::echo>("echo", 2, kInMulti),
       script_command<&RespSession::eval, false, Kind::kWrite>("eval"),
@@ -100,34 +101,37 @@ std::span<const RespCommand> RespSession::connection_commands() {
       script_command<&RespSession::eval, true, Kind::kWrite>("evalsha"),
       script_command<&RespSession::eval, true, Kind::kRead>("evalsha_ro"),
       connection_command<&RespSession::exec>("exec", 1, kInMulti),
-      connection_command<&RespSession::flush>("flushall", -1, kDatabase),
-      connection_command<&RespSession::flush>("flushdb", -1, kDatabase),
+      connection_command<&RespSession::flush, true>("flushall", -1, kDatabase),
+      connection_command<&RespSession::flush, false>("flushdb", -1, kDatabase),
       connection_command<&RespSession::hello>("hello", -1),
-      connection_command<&RespSession::scan, 'h'>("hscan", -3, kDatabase, 1),
-      connection_command<&RespSession::info>("info", -1),
-      connection_command<&RespSession::describe, say_latency>("latency", -2),
+      connection_command<&RespSession::scan, 'h'>("hscan", -3, kInMulti | kDatabase, 1),
+      connection_command<&RespSession::info>("info", -1, kInMulti),
+      connection_command<&RespSession::describe, say_latency>("latency", -2, kInMulti),
       connection_command<&RespSession::multi>("multi", 1, kInMulti),
       connection_command<&RespSession::ping>("ping", -1, kInMulti | kSubscribed),
       connection_command<&RespSession::listen, true>("psubscribe", -2, kSubscribed),
       connection_command<&RespSession::publish>("publish", 3, kInMulti | kPublishes),
-      connection_command<&RespSession::describe_channels>("pubsub", -2),
+      connection_command<&RespSession::describe_channels>("pubsub", -2, kInMulti),
       connection_command<&RespSession::listen, false>("punsubscribe", -1, kSubscribed),
       connection_command<&RespSession::quit>("quit", -1, kInMulti | kSubscribed),
       connection_command<&RespSession::reset>("reset", 1, kInMulti | kSubscribed),
       connection_command<&RespSession::role>("role", 1, kInMulti),
-      connection_command<&RespSession::scan, '\0'>("scan", -2, kDatabase),
+      connection_command<&RespSession::scan, '\0'>("scan", -2, kInMulti | kDatabase),
       connection_command<&RespSession::script>("script", -2, kInMulti),
       connection_command<&RespSession::select>("select", 2, kInMulti),
       connection_command<&RespSession::sentinel>("sentinel", -2),
-      connection_command<&RespSession::describe, say_slowlog>("slowlog", -2),
-      connection_command<&RespSession::scan, 's'>("sscan", -3, kDatabase, 1),
+      connection_command<&RespSession::describe, say_slowlog>("slowlog", -2, kInMulti),
+      connection_command<&RespSession::publish>("spublish", 3, kInMulti | kPublishes | kSharded),
+      connection_command<&RespSession::scan, 's'>("sscan", -3, kInMulti | kDatabase, 1),
+      connection_command<&RespSession::listen, true>("ssubscribe", -2, kSubscribed | kSharded),
       connection_command<&RespSession::listen, true>("subscribe", -2, kSubscribed),
+      connection_command<&RespSession::listen, false>("sunsubscribe", -1, kSubscribed | kSharded),
       connection_command<&RespSession::time>("time", 1, kInMulti),
       connection_command<&RespSession::listen, false>("unsubscribe", -1, kSubscribed),
       connection_command<&RespSession::unwatch>("unwatch", 1, kInMulti),
       connection_command<&RespSession::wait>("wait", 3),
       connection_command<&RespSession::watch>("watch", -2, kInMulti | kDatabase, -1),
-      connection_command<&RespSession::scan, 'z'>("zscan", -3, kDatabase, 1),
+      connection_command<&RespSession::scan, 'z'>("zscan", -3, kInMulti | kDatabase, 1),
   };
   return kCommands;
 }
@@ -143,10 +147,8 @@ void RespSession::run(const RespCommand* found, const RespArgs& args) {
                      "': only (P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING / QUIT / RESET are allowed "
                      "in this context");
   }
-  if (other_database_ && (found->plan != nullptr || (found->flags & RespCommand::kDatabase) != 0)) {
-    return reject(
-        "ERR refused: the last SELECT named a database that does not exist. Not applied. Only "
-        "database 0 exists; send SELECT 0");
+  if (found->plan != nullptr || (found->flags & RespCommand::kDatabase) != 0) {
+    if (const char* error = database_error()) return reject(error);
   }
   if (found->plan != nullptr) return run_with_plan(*found, args);
   if (multi_ && (found->flags & RespCommand::kInMulti) == 0) {
@@ -154,6 +156,27 @@ void RespSession::run(const RespCommand* found, const RespArgs& args) {
   }
   CAPSTAN_ASSERT(found->handler != nullptr);
   found->handler(*this, args);
+}
+
+// SELECT itself does not need the cluster version, because clients do not repeat it.
+const char* RespSession::database_error() const {
+  if (select_failed_) {
+    return "ERR refused: the last SELECT named a database that does not exist. Not applied. Send "
+           "SELECT with a number from 0 to 15";
+  }
+  if (selected() == 0 || database().number()) return nullptr;
+  return "ERR refused: numbered databases require cluster version 4, which becomes active when a "
+         "new cluster has formed, or when all members are upgraded. Not applied";
+}
+
+std::optional<std::string> RespSession::place_script(RespPlan& plan) const {
+  if (auto error = database().translate(plan.ask)) return error;
+  auto& script = std::get<DataRequest>(plan.ask.success.front().op);
+  if (selected() == 0 || !declared_keys(script).empty()) return std::nullopt;
+  // The prefix routes the script to the keyspace of its database, if the caller may declare it.
+  script.args.push_back(database().prefix());
+  if (!is_permitted(plan.ask)) script.args.pop_back();
+  return std::nullopt;
 }
 
 void RespSession::run_with_plan(const RespCommand& command, const RespArgs& args) {
@@ -164,14 +187,16 @@ void RespSession::run_with_plan(const RespCommand& command, const RespArgs& args
   }
   auto plan = plan_of(command, args);
   if (plan) {
-    if (!multi_) return run_plan(std::move(*plan), command.kind, /*standalone=*/true);
-    ++queued_standalone_;
+    const bool standalone = command.kind != Kind::kRead || !wants_key_misses(broker());
+    if (!standalone) report_key_misses(*plan, [this](ByteView key) { publish_key_miss(key); });
+    if (!multi_) return run_plan(std::move(*plan), command.kind, standalone);
+    if (standalone) ++queued_standalone_;
     return queue(*std::move(plan), command.kind, args);
   }
   // As in Redis, an unknown subcommand or one with the wrong arity aborts a transaction. Any other
   // bad argument fails only its own command, when the transaction runs.
   if (subcommand_error(args)) return reject(std::move(plan.error()));
-  run_local(args, [text = std::move(plan.error())](RespWriter& out) { out.error(text); });
+  fail(args, std::move(plan.error()));
 }
 
 void RespSession::run_local(const RespArgs& args,
@@ -182,7 +207,7 @@ void RespSession::run_local(const RespArgs& args,
 std::expected<RespPlan, std::string> RespSession::plan_of(const RespCommand& command,
                                                           const RespArgs& args) const {
   return command.version_1_plan != nullptr && uses_version_1() ? command.version_1_plan(args)
-                                                               : command.plan(args);
+                                                               : database().plan(command, args);
 }
 
 void RespSession::run_plan(RespPlan&& plan, Kind kind, bool standalone) {
@@ -231,6 +256,8 @@ void RespSession::exec(const RespArgs&) {
   all.compare = std::move(watched_);
   const bool spoilt = spoilt_, unguarded = failed_watches_ > 0;
   const bool standalone = queued_standalone_ == plans.size();
+  const bool selects = queued_database_.has_value();
+  std::unique_ptr<TransactionStatus> status = std::move(queued_status_);
   end_multi();
   if (spoilt) return say_error("EXECABORT Transaction discarded because of previous errors.");
   if (unguarded) {
@@ -240,7 +267,10 @@ void RespSession::exec(const RespArgs&) {
   }
   if (plans.empty() && all.compare.empty()) return say([](RespWriter& out) { out.array(0); });
   std::vector<bool> nested;
+  // A lone KEYS may span replication groups, but only as one range.
+  const bool splits_listings = plans.size() > 1 && database().number();
   for (RespPlan& plan : plans) {
+    if (splits_listings) skip_other_databases(plan);
     plan.ask.in_order = true;
     nested.push_back(!plan.ask.compare.empty() || plan.ask.success.size() != 1);
     all.success.push_back(nested.back() ? RequestOp{std::move(plan.ask)}
@@ -261,8 +291,16 @@ void RespSession::exec(const RespArgs&) {
       plans[i].say(out, std::get<TxnResult>(response.result));
     }
   };
-  ask(queued_writes_ ? Kind::kWrite : Kind::kRead, std::move(all),
-      Steps{std::move(write), nullptr, watches}, standalone);
+  Steps steps{std::move(write), nullptr, watches};
+  Kind kind = queued_writes_ ? Kind::kWrite : Kind::kRead;
+  if (selects || status) kind = Kind::kSession;  // later commands must wait
+  if (status) {
+    status->add_probes(all, [this](const std::string& key) {
+      return is_permitted(RangeRequest{.range = {key, ""}});
+    });
+    steps.next = [status = std::move(status)](Reply& reply) { return status->next(reply); };
+  }
+  ask(kind, std::move(all), std::move(steps), standalone);
 }
 
 void RespSession::multi(const RespArgs&) {
@@ -293,9 +331,9 @@ void RespSession::watch(const RespArgs& args) {
   all.in_order = true;
   std::vector<std::string> keys;
   for (const ByteView key : std::span(args).subspan(1)) {
-    keys.emplace_back(key);
+    if (auto error = database().translate(keys.emplace_back(key))) return say_error(*error);
     RangeRequest range;
-    range.range.key = key;
+    range.range.key = keys.back();
     range.keys_only = true;
     all.success.push_back({std::move(range)});
   }
@@ -338,13 +376,18 @@ void RespSession::echo(const RespArgs& args) {
 void RespSession::time(const RespArgs& args) { run_local(args, reply_with_time); }
 
 void RespSession::select(const RespArgs& args) {
-  if (args[1] != "0") {
-    // The commands that follow must not run in the wrong database.
-    other_database_ |= resp_number(args[1]).value_or(0) > 0;
-    return reject("ERR DB index is out of range: only database 0 exists");
+  const auto number = Database::parse(args[1]);
+  if (!number && resp_number(args[1]).value_or(0) > 0) {
+    select_failed_ = true;  // the commands that follow must not run in the wrong database
+    return reject(number.error() + ": Capstan supports only databases 0 to 15");
   }
-  if (!multi_) other_database_ = false;
-  run_local(args, [](RespWriter& out) { out.simple("OK"); });
+  if (!number) return fail(args, number.error());
+  if (multi_) queued_database_ = *number;
+  run_local(args, [this, number = *number](RespWriter& out) {
+    database_ = number;
+    select_failed_ = false;
+    out.simple("OK");
+  });
 }
 
 void RespSession::quit(const RespArgs&) {
@@ -359,7 +402,8 @@ void RespSession::reset(const RespArgs&) {
   name_.clear();
   epoch_ = {};
   consistency_ = {};
-  other_database_ = false;
+  select_failed_ = false;
+  database_ = 0;
   version_ = 2;
   say([](RespWriter& out) { out.simple("RESET"); });
 }
@@ -370,46 +414,93 @@ void RespSession::log_in(const RespArgs& args) {
        [](RespWriter& out, Reply&) { out.simple("OK"); });
 }
 
-void RespSession::describe(const RespArgs& args, void (*write)(RespWriter&, const RespArgs&)) {
-  say([&](RespWriter& out) { write(out, args); });
+void RespSession::describe(const RespArgs& args,
+                           std::function<void(RespWriter&, const RespArgs&)> write) {
+  if (!multi_) return say([&](RespWriter& out) { write(out, args); });
+  // As in Redis, an unknown subcommand or a missing permission aborts the transaction.
+  std::string trial;
+  RespWriter trial_out(trial, version_);
+  write(trial_out, args);
+  if (trial.starts_with('-')) return reject(trial.substr(1, trial.size() - 3));
+  queued_bytes_ += trial.size();  // no request budget covers this reply
+  run_local(args,
+            [own = std::vector<std::string>(args.begin(), args.end()),
+             write = std::move(write)](RespWriter& out) { write(out, {own.begin(), own.end()}); });
 }
 
-void RespSession::flush(const RespArgs& args) {
+void RespSession::flush(const RespArgs& args, bool all_databases) {
   if (!is_valid_flush(args)) return say_error("ERR syntax error");
   ask(
       Kind::kSession, FlushSteps::first(), [](RespWriter& out, Reply&) { out.simple("OK"); },
-      FlushSteps());
+      FlushSteps(all_databases ? Database() : database()));
 }
 
 void RespSession::scan(const RespArgs& args, char type) {
-  question(ask_to_scan(args, type, context().resp_cursors), Kind::kRead);
+  Planned plan = plan_scan(args, type, context().resp_cursors, database());
+  if (!plan) return fail(args, std::move(plan.error()));
+  multi_ ? queue(*std::move(plan), Kind::kRead, args) : run_plan(*std::move(plan), Kind::kRead);
 }
 
-void RespSession::wait(const RespArgs& args) { question(ask_to_wait(args, in_log_at_)); }
+// In CP mode, only an acknowledged write or a leader shows that other nodes have the writes.
+void RespSession::wait(const RespArgs& args) {
+  const bool has_written = static_cast<bool>(last_write_.epoch);
+  const Mode mode = has_written ? last_write_.mode : context().default_mode();
+  const bool acknowledged = has_written && last_write_.outcome == Outcome::kOk;
+  const bool in_doubt = last_write_.outcome == Outcome::kUnknown ||
+                        (!acknowledged && context().handler.lacks_leader());
+  question(ask_to_wait(args, mode == Mode::kCp && in_doubt ? 1 : in_log_at_));
+}
 
-void RespSession::dbsize(const RespArgs&) {
-  ask(Kind::kRead, StatusRequest{.needs_login = true}, [](RespWriter& out, Reply& reply) {
-    out.number(static_cast<std::int64_t>(status_in(reply.body)->keys));
-  });
+TransactionStatus* RespSession::transaction_status() {
+  if (auto refusal = login_refusal()) {
+    refuse(*std::move(refusal));
+    return nullptr;
+  }
+  // The plans of a failed transaction never run, so its entries need not accumulate.
+  if (!queued_status_ || spoilt_) queued_status_ = std::make_unique<TransactionStatus>();
+  return queued_status_.get();
+}
+
+void RespSession::dbsize(const RespArgs& args) {
+  if (!multi_) {
+    ask(Kind::kRead, StatusRequest{.needs_login = true},
+        [database = database()](RespWriter& out, Reply& reply) {
+          out.number(static_cast<std::int64_t>(database.size(*status_in(reply.body)).keys));
+        });
+  } else if (TransactionStatus* status = transaction_status()) {
+    queue(status->plan_size(queued_.size(), database()), Kind::kRead, args);
+  }
 }
 
 void RespSession::info(const RespArgs& args) {
-  ask(Kind::kRead, StatusRequest{.needs_login = true},
-      [this, sections = std::vector<std::string>(args.begin() + 1, args.end())](RespWriter& out,
-                                                                                Reply& reply) {
-        say_info(out, sections, *status_in(reply.body), context());
-      });
+  const auto write = [this, sections = std::vector<std::string>(args.begin() + 1, args.end())](
+                         RespWriter& out, const StatusResult& status) {
+    say_info(out, sections, status, context());
+  };
+  if (!multi_) {
+    ask(Kind::kRead, StatusRequest{.needs_login = true},
+        [write](RespWriter& out, Reply& reply) { write(out, *status_in(reply.body)); });
+  } else if (TransactionStatus* status = transaction_status()) {
+    constexpr std::size_t kInfoBytes = 1024;  // no request budget covers this reply
+    queued_bytes_ += kInfoBytes;
+    queue(status->plan_info(write), Kind::kRead, args);
+  }
 }
 
-void RespSession::question(std::expected<RespQuestion, std::string> asked, Kind kind) {
+void RespSession::question(std::expected<RespQuestion, std::string> asked) {
   if (!asked) return say_error(std::move(asked.error()));
-  ask(kind, std::move(asked->body), std::move(asked->say));
+  ask(Kind::kSession, std::move(asked->body), std::move(asked->say));
 }
 
 // CAPSTAN ...: what Redis's requests and replies have no place for.
 void RespSession::capstan(const RespArgs& args) {
-  if (is_word(args[1], "explain")) return question(ask_to_explain(args));
-  if (is_word(args[1], "keyspace")) return question(ask_for_keyspace(args));
+  if (const bool explains = is_word(args[1], "explain"); explains || is_word(args[1], "keyspace")) {
+    std::string key(args.back());
+    if (auto error = database().translate(key)) return say_error(*std::move(error));
+    RespArgs stored = args;
+    stored.back() = key;
+    return question(explains ? ask_to_explain(stored) : ask_for_keyspace(stored));
+  }
   if (is_word(args[1], "consistency")) return set_or_show_consistency(args);
   if (is_word(args[1], "epoch")) {
     const std::optional<Epoch> epoch = args.size() == 3 ? epoch_of(args[2]) : std::nullopt;
@@ -469,7 +560,7 @@ void RespSession::hello(const RespArgs& args) {
       login.emplace(args[i + 1], args[i + 2]);
       i += 3;
     } else if (is_word(args[i], "setname") && i + 1 < args.size()) {
-      name_ = args[i + 1].substr(0, 256);
+      name_ = args[i + 1];
       i += 2;
     } else {
       return say_error("ERR Syntax error in HELLO option '" + std::string(args[i]) + "'");

@@ -21,9 +21,11 @@
 #include "net/resp/resp_blocked_pop.h"
 #include "net/resp/resp_clients.h"
 #include "net/resp/resp_commands.h"
+#include "net/resp/resp_database.h"
 #include "net/resp/resp_deliveries.h"
 #include "net/resp/resp_listener.h"
 #include "net/resp/resp_text.h"
+#include "net/resp/resp_transaction_status.h"
 #include "net/resp/resp_waits.h"
 #include "net/service/session.h"
 
@@ -103,12 +105,26 @@ class RespSession final : public Session,
   void run(const RespCommand* command, const RespArgs& args);
   void run_plan(RespPlan&& plan, Kind kind, bool standalone = false);
   bool uses_version_1() const { return context().handler.cluster_version() < ClusterVersion::k2; }
+  // That of the next command. In a transaction, it follows the queued SELECT commands.
+  std::size_t selected() const { return queued_database_.value_or(database_); }
+  Database database() const {
+    const bool has_databases = context().handler.cluster_version() >= ClusterVersion::k4;
+    return has_databases ? Database(selected()) : Database();
+  }
+  const char* database_error() const;
+  // Moves the plan of a script into the database. Returns an error.
+  std::optional<std::string> place_script(RespPlan& plan) const;
   std::expected<RespPlan, std::string> plan_of(const RespCommand& command,
                                                const RespArgs& args) const;
   void queue(RespPlan plan, Kind kind, const RespArgs& args);
   void run_with_plan(const RespCommand& command, const RespArgs& args);
   // Answers a command that needs no data, or queues its reply in a transaction.
   void run_local(const RespArgs& args, std::move_only_function<void(RespWriter&)> reply);
+  // Replies with an error. In a transaction, only this command fails, at EXEC.
+  void fail(const RespArgs& args, std::string text) {
+    if (Database::is_reserved_key_error(text)) return reject(std::move(text));
+    run_local(args, [text = std::move(text)](RespWriter& out) { out.error(text); });
+  }
   // Replies with an error, and makes an open transaction fail.
   void reject(std::string text) {
     spoilt_ = multi_;
@@ -126,6 +142,15 @@ class RespSession final : public Session,
   std::string_view user() const { return token_.empty() ? certificate_name() : user_; }
   pubsub::Broker& broker() const { return *context().broker; }
   bool may_publish();
+  void publish_key_miss(ByteView key);
+  NotifyMask notify_mask() const { return NotifyMask::of(broker(), user()); }
+  bool is_permitted(const RequestBody& body) const {
+    return !context().handler.denied(caller(token_), body);
+  }
+  bool has_root_role() const { return is_permitted(HashRequest{}); }
+  std::optional<Refusal> login_refusal() const {
+    return context().handler.denied(caller(token_), StatusRequest{.needs_login = true});
+  }
 
   // What a request is answered with: at once, or when the node has answered `body`.
   template <class Write>
@@ -172,12 +197,12 @@ class RespSession final : public Session,
   ClientInfo client_info() const;
   std::expected<std::vector<RespSession*>, std::string> select_clients(
       const std::expected<ClientFilter, std::string>& filter);
-  void list_clients(const RespArgs& args);
+  void list_clients(RespWriter& out, const RespArgs& args);
   void kill_clients(const RespArgs& args);
   void client(const RespArgs& args);
   void capstan(const RespArgs& args);
   void set_or_show_consistency(const RespArgs& args);
-  void question(std::expected<RespQuestion, std::string> asked, Kind kind = Kind::kSession);
+  void question(std::expected<RespQuestion, std::string> asked);
   void listen(const RespArgs& args, bool begins);
   bool hear();
   void auth(std::string user, std::string password, Say then);
@@ -194,14 +219,20 @@ class RespSession final : public Session,
   void select(const RespArgs& args);
   void quit(const RespArgs& args);
   void reset(const RespArgs& args);
-  void flush(const RespArgs& args);
+  void config(const RespArgs& args);
+  void flush(const RespArgs& args, bool all_databases);
   void scan(const RespArgs& args, char type);
   void publish(const RespArgs& args);
   void wait(const RespArgs& args);
   void dbsize(const RespArgs& args);
   void info(const RespArgs& args);
-  void describe(const RespArgs& args, void (*write)(RespWriter&, const RespArgs&));
+  // Null if the client may not read the status. The command is then rejected.
+  TransactionStatus* transaction_status();
+  // Runs a command that changes nothing and needs no request.
+  void describe(const RespArgs& args, std::function<void(RespWriter&, const RespArgs&)> write);
   void end_multi() {
+    queued_database_.reset();
+    queued_status_.reset();
     multi_ = spoilt_ = false;
     failed_watches_ = 0;
     queued_ = std::vector<RespPlan>();
@@ -236,14 +267,17 @@ class RespSession final : public Session,
   Sequencing sequencing_ = Sequencing::kTotal;  // the weakest among them
 
   int version_ = 2;
-  std::string name_, token_;
+  std::string name_, token_, library_, library_version_;
   Reply last_write_;         // without its body; for CAPSTAN OUTCOME
   int in_log_at_ = INT_MAX;  // so many nodes are known to have all that it wrote in CP mode
   Epoch epoch_;              // of CAPSTAN EPOCH
   Consistency consistency_;  // of CAPSTAN CONSISTENCY
   bool multi_ = false, spoilt_ = false;
   int failed_watches_ = 0;       // since the last EXEC, DISCARD or UNWATCH
-  bool other_database_ = false;  // the client believes that it has left database 0
+  bool select_failed_ = false;   // the client may believe that it is in another database
+  std::size_t database_ = 0;
+  std::optional<std::size_t> queued_database_;  // takes effect if EXEC succeeds
+  std::unique_ptr<TransactionStatus> queued_status_;
   bool queued_writes_ = false;
   std::vector<RespPlan> queued_;
   std::size_t queued_bytes_ = 0;

@@ -1,6 +1,8 @@
 // Pub/sub on one Redis connection: its commands, and the delivery of messages between its replies.
 #include <utility>
 
+#include "net/io/uv_loop.h"
+#include "net/resp/resp_about.h"
 #include "net/resp/resp_channels.h"
 #include "net/resp/resp_server.h"
 #include "net/resp/resp_session.h"
@@ -34,14 +36,39 @@ void RespSession::publish(const RespArgs& args) {
 }
 
 void RespSession::describe_channels(const RespArgs& args) {
-  say([&](RespWriter& out) {
-    if (auto refusal = write_pubsub(out, args, context().handler, caller(token_), broker())) {
+  describe(args, [this](RespWriter& out, const RespArgs& words) {
+    if (auto refusal = write_pubsub(out, words, context().handler, caller(token_), broker())) {
       out.error(error_of(refused(*std::move(refusal))));
     }
   });
 }
 
-// SUBSCRIBE, PSUBSCRIBE, UNSUBSCRIBE and PUNSUBSCRIBE.
+void RespSession::config(const RespArgs& args) {
+  if (args.size() != 4 || !is_word(args[1], "set") || !is_word(args[2], "notify-keyspace-events")) {
+    return describe(args, [this](RespWriter& out, const RespArgs& words) {
+      say_config(out, words, notify_mask());
+    });
+  }
+  if (auto refusal = login_refusal()) return refuse(*std::move(refusal));
+  const std::optional<NotifyMask> mask = NotifyMask::parse(args[3]);
+  if (!mask) {
+    return fail(args,
+                "ERR CONFIG SET failed (possibly related to argument 'notify-keyspace-events') - "
+                "Invalid event class character. Use 'Ag$lshzxeKEtmdn'.");
+  }
+  run_local(args, [this, mask = *mask, is_root = has_root_role()](RespWriter& out) {
+    mask.store(broker(), is_root ? "" : user(), Loop::clock().wall);
+    out.simple("OK");
+  });
+}
+
+// A read never waits for a slow peer, and an older peer would show the message to its clients.
+void RespSession::publish_key_miss(ByteView key) {
+  const bool stays = broker().is_congested() || !database().number();
+  stays ? broker().deliver(kKeyMissChannel, key) : broker().publish(kKeyMissChannel, key);
+}
+
+// SUBSCRIBE and UNSUBSCRIBE, also with P or S.
 void RespSession::listen(const RespArgs& args, bool begins) {
   if (begins) {
     if (auto refusal = RespListener::check(args, context().handler, caller(token_))) {
@@ -68,12 +95,16 @@ void RespSession::listen(const RespArgs& args, bool begins) {
 }
 
 void RespSession::on_message(const pubsub::Topic& topic, ByteView channel, ByteView payload) {
-  if (deaf_ || input_ended_ || account().closed()) return;
+  if (!listener_ || deaf_ || input_ended_ || account().closed()) return;
   if (output_bytes() > context().options.memory_bytes_max / kSubscriberMemoryShare) {
     return account().close();
   }
+  const bool is_miss = channel == kKeyMissChannel;
+  if (is_miss && topic.kind == pubsub::Topic::Kind::kPattern) return;
   // A role can lose its permission after the subscription.
-  if (auto refusal = check_receive(context().handler, caller(token_), channel)) {
+  const ByteView key = is_miss ? payload : channel;
+  if (auto refusal = check_receive(context().handler, caller(token_), key)) {
+    if (is_miss) return;
     deaf_ = true;
     return say_error(error_of(refused(*std::move(refusal))));
   }
@@ -82,8 +113,8 @@ void RespSession::on_message(const pubsub::Topic& topic, ByteView channel, ByteV
   Slot& slot = joins ? pipe_.back() : pipe_.emplace_back();
   const std::size_t from = slot.said.size();
   RespWriter out(slot.said, version_);
-  const bool by_pattern = topic.kind == pubsub::Topic::Kind::kPattern;
-  write_message(out, by_pattern ? &topic.name : nullptr, channel, payload);
+  is_miss ? listener_->notify(key, "keymiss", notify_mask(), out)
+          : listener_->deliver(topic, channel, payload, out);
   finish(slot, from);
 }
 
@@ -93,7 +124,7 @@ bool RespSession::hear() {
   if (!account().admit_output()) return false;
   std::string text;
   RespWriter out(text, version_);
-  if (const std::optional<std::string> error = listener_->tell(out, text, kRespHeardBytes)) {
+  if (const auto error = listener_->tell(out, text, kRespHeardBytes, notify_mask())) {
     out.error(*error);
     listener_.reset();
     deaf_ = true;

@@ -30,12 +30,12 @@ ByteView RedisCalls::run(const RespArgs& args) {
 }
 
 std::optional<bool> RedisCalls::is_permitted(const RespArgs& args) const {
-  const RespCommand* command = args.empty() ? nullptr : find_resp_command(args[0]);
+  const RespCommand* command = args.empty() ? nullptr : database_.find_command(args[0]);
   if (command == nullptr || !command->fits(args.size())) return std::nullopt;
-  if (command->name == "publish") return !host_.publish_error(args[1]);
+  if (command->name.ends_with("publish")) return !host_.publish_error(args[1]);
   if (command->plan == nullptr)
     return command->first_key == 0 ? true : is_permitted({"get", args[1]});
-  Planned plan = command->plan(args);
+  Planned plan = database_.plan(*command, args);
   return plan ? std::optional(!host_.permission_error(std::move(plan->ask))) : std::nullopt;
 }
 
@@ -43,7 +43,7 @@ void RedisCalls::dispatch(const RespArgs& args, RespWriter& out) {
   if (args.empty()) {
     return out.error("ERR Please specify at least one argument for this redis lib call");
   }
-  const RespCommand* command = find_resp_command(args[0]);
+  const RespCommand* command = database_.find_command(args[0]);
   if (command == nullptr) return out.error("ERR Unknown Redis command called from script");
   if (!command->fits(args.size())) {
     return out.error("ERR Wrong number of args calling Redis command from script");
@@ -51,9 +51,10 @@ void RedisCalls::dispatch(const RespArgs& args, RespWriter& out) {
   if (command->plan != nullptr) return run_plan(*command, args, out);
   const std::string_view name = command->name;
   if (name.ends_with("scan")) return scan(args, name == "scan" ? '\0' : name[0], out);
-  if (name == "publish") return publish(args, out);
+  if (name.ends_with("publish")) return publish(args, out);
   if (name == "ping" && args.size() == 1) return out.simple("PONG");
   if (name == "ping" || name == "echo") return out.bulk(args[1]);
+  if (name == "select" && database_.number()) return database_.select(args[1], out);
   if (name == "select" && args[1] == "0") return out.simple("OK");
   if (name != "time") return out.error(kNotAllowed);
   out.array(2);
@@ -61,10 +62,16 @@ void RedisCalls::dispatch(const RespArgs& args, RespWriter& out) {
   out.bulk(std::to_string(host_.now() % kSecond));
 }
 
+void RedisCalls::fail(const std::string& error, RespWriter& out) {
+  if (Database::is_reserved_key_error(error)) host_.abort(Reason::kInvalid, Database::kReservedKey);
+  out.error(error);
+}
+
 void RedisCalls::run_plan(const RespCommand& command, const RespArgs& args, RespWriter& out) {
   if (const auto error = blocking_error(command, args)) return out.error(*error);
-  Planned plan = command.plan(args);
-  if (!plan) return out.error(plan.error());
+  Planned plan = database_.plan(command, args);
+  if (!plan) return fail(plan.error(), out);
+  if (database_.number()) skip_other_databases(*plan);
   if (command.plan == plan_random) {
     std::get<DataRequest>(plan->ask.success.front().op).args[2] = std::to_string(seeds_.next() / 2);
   } else if (command.plan == plan_stream_report) {
@@ -75,20 +82,18 @@ void RedisCalls::run_plan(const RespCommand& command, const RespArgs& args, Resp
 }
 
 void RedisCalls::scan(const RespArgs& args, char type, RespWriter& out) {
-  auto question = ask_to_scan(args, type, cursors_);
-  if (!question) return out.error(question.error());
-  auto result = host_.call(std::get<TxnRequest>(std::move(question->body)));
-  if (!result) return out.error(result.error());
-  Reply reply = succeeded(*std::move(result));
-  question->say(out, reply);
+  Planned plan = plan_scan(args, type, cursors_, database_);
+  if (!plan) return fail(plan.error(), out);
+  auto result = host_.call(std::move(plan->ask));
+  result ? plan->say(out, *result) : out.error(result.error());
 }
 
 // The number of receivers differs between members, so the script gets 0.
 void RedisCalls::publish(const RespArgs& args, RespWriter& out) {
   constexpr std::size_t kBytesMax = std::size_t{1} << 20;
   const ByteView channel = args[1], payload = args[2];
-  if (channel.size() > kChannelNameBytesMax || is_notification_channel(channel) ||
-      is_sentinel_channel(channel)) {
+  if (channel.size() > kChannelNameBytesMax || is_sentinel_channel(channel) ||
+      is_notification_channel(channel, database_.number() ? kDatabases : 1)) {
     return out.error("ERR refused: the channel name is reserved or too long");
   }
   if (const auto error = host_.publish_error(channel)) return out.error(*error);

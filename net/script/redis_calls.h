@@ -12,7 +12,7 @@
 
 #include "core/util/random.h"
 #include "engine/script_host.h"
-#include "net/resp/resp_commands.h"
+#include "net/resp/resp_database.h"
 #include "net/service/resp_cursors.h"
 
 namespace capstan::net::script {
@@ -20,7 +20,7 @@ namespace capstan::net::script {
 class RedisCalls {
  public:
   RedisCalls(const ScriptCall& call, ScriptHost& host)
-      : host_(host), seeds_(~call.seed), cursors_(call.seed >> 12) {}
+      : host_(host), seeds_(~call.seed), cursors_(call.seed >> 12), database_(call.database) {}
 
   // Returns the reply in RESP. It is valid until the next call, and meaningless if aborted().
   ByteView run(const RespArgs& args);
@@ -34,6 +34,7 @@ class RedisCalls {
 
  private:
   void dispatch(const RespArgs& args, RespWriter& out);
+  void fail(const std::string& error, RespWriter& out);
   void run_plan(const RespCommand& command, const RespArgs& args, RespWriter& out);
   void scan(const RespArgs& args, char type, RespWriter& out);
   void publish(const RespArgs& args, RespWriter& out);
@@ -41,6 +42,7 @@ class RedisCalls {
   ScriptHost& host_;
   Rng seeds_;
   RespCursors cursors_;
+  Database database_;
   std::string reply_;
   std::vector<DataResult> messages_;
   std::size_t message_bytes_ = 0;

@@ -9,6 +9,7 @@
 #include "core/util/trace.h"
 #include "core/util/version.h"
 #include "cp/engine/engine.h"
+#include "datatypes/databases.h"
 #include "engine/memtable_usage.h"
 #include "node/machine/keyspace_groups.h"
 #include "node/machine/keyspace_log.h"
@@ -355,6 +356,7 @@ StatusResult Machine::describe(const KeyspaceRule& rule) const {
     if (std::ranges::any_of(rules().all(), serves_it)) {
       status.keys += part.keys;
       status.expiring_keys += part.expiring_keys;
+      add_database_sizes(status.databases, part.databases);
     }
     std::ranges::move(part.warnings, std::back_inserter(status.warnings));
     status.divergence_alarm = status.divergence_alarm || part.divergence_alarm;

@@ -32,6 +32,7 @@ bool PubSubBridge::receive(MemberId from, ByteView frame) {
 void PubSubBridge::end_turn(net::PeerTransport& transport) {
   in_turn_ = false;
   if (!std::exchange(flush_due_, false)) return;
+  if (machine_->versions().active >= ClusterVersion::k4) broker_->share_settings();
   broker_->flush(loop_.now().monotonic, [&](MemberId peer, std::string frame) {
     if (passes_frames()) transport.send(peer, net::FrameKind::kPubSub, std::move(frame));
   });

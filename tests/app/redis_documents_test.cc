@@ -17,7 +17,7 @@ TEST_CASE("redis: documents, by redis-cli") {
           cli("json.set d .a 1", "(error) ERR new objects must be created at the root\n"),
           cli(R"(json.set d $ '{"b":{"c d":1.50},"a":[1,{"x":"\u00fc"}]}')", "OK\n"),
           {"redis-cli -p $port json.get d indent '  ' newline '' space ' '",
-           "{\"a\":[1,{\"x\":\"ü\"}],\"b\":{\"c d\":1.5}}\n"},
+           "{  \"a\": [    1,    {      \"x\": \"ü\"    }  ],  \"b\": {    \"c d\": 1.5  }}\n"},
           {R"(redis-cli -p $port json.get d '$.b["c d"]' a[-1].x)",
            "{\"$.b[\\\"c d\\\"]\":[1.5],\"a[-1].x\":[\"ü\"]}\n"},
           cli("json.get d .none", "(error) ERR Path '.none' does not exist\n"),

@@ -129,9 +129,9 @@ script LOAD <value>
 script FLUSH
 multi|exec|discard|unwatch|quit|reset|time|dbsize|info|command|ping|hello
 subscribe|psubscribe|unsubscribe|punsubscribe {<channel>}
-subscribe {<string>}
+subscribe|ssubscribe|sunsubscribe {<string>}
 psubscribe {<key_pattern>}
-publish <string> <value>
+publish|spublish <string> <value>
 pubsub NUMSUB {<string>}
 pubsub CHANNELS <pattern>
 role

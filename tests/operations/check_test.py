@@ -44,6 +44,15 @@ def types_and_layout_do_not_change_the_verdict():
             assert check(text).returncode == code, text
 
 
+@case
+def deep_nesting_crashes_no_reader_of_json_files():
+    with tempfile.NamedTemporaryFile("w") as file:
+        print('{"client":' + "[" * 10**6 + "]" * 10**6 + ',"kind":1}', file=file, flush=True)
+        for command in ["check"], ["learn", "--grade"], ["replay"]:
+            result = subprocess.run([options.program, *command, file.name], capture_output=True)
+            assert result.returncode in (1, 2), result
+
+
 def overlapping_puts(count, *reads):
     common = {"key": "x", "outcome": "ok"}
     puts = [{**common, "op": "put", "value": i // 2, "start_us": 0, "end_us": 1}

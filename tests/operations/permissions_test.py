@@ -42,12 +42,12 @@ def table(*rows):
 # Connection commands, Capstan's own writes, and writes that are stricter than in Redis.
 REDIS_NEEDS = table(
     (PUBLIC, "auth hello ping echo quit reset select client command config time multi exec discard "
-             "unwatch unsubscribe punsubscribe slowlog latency role sentinel"),
+             "unwatch unsubscribe punsubscribe sunsubscribe slowlog latency role sentinel"),
     (ROOT, "flushdb flushall"),
     (LOGIN, "dbsize info wait script evalsha evalsha_ro"),
-    (READ, "watch scan hscan sscan zscan subscribe psubscribe pubsub"),
+    (READ, "watch scan hscan sscan zscan subscribe psubscribe ssubscribe pubsub"),
     (WRITE, "json.set json.merge json.del json.forget json.clear mv.set flag.enable flag.disable "
-            "rw.add rw.rem rw.clear publish xgroup"),
+            "rw.add rw.rem rw.clear publish spublish xgroup"),
     (BOTH, "json.numincrby max.set min.set bounded.add bounded.take setnx msetnx eval xclaim "
            "xautoclaim xreadgroup"),
 ) | {"scan <cursor> TYPE hash": READ_ALL, "zadd <zset> INCR <float> <member>": BOTH,

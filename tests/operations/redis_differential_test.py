@@ -12,7 +12,7 @@ from contextlib import ExitStack, closing
 from dataclasses import dataclass
 
 from cluster import MODES, Cluster, case, main, wait_until
-from redis_generator import HOMES, KEYS, Generator
+from redis_generator import DATABASES, HOMES, KEYS, Generator
 from redis_oracle import expect, is_error, is_refusal
 from resp_wire import Connection, redis_server
 
@@ -24,7 +24,7 @@ DIFFERENCES_MAX = 30
 
 # Commands without a form in redis_generator.py, which the scenarios below send.
 SCENARIO_COMMANDS = set("multi exec discard watch hello reset quit dbsize subscribe psubscribe "
-                        "unsubscribe punsubscribe".split())
+                        "ssubscribe unsubscribe punsubscribe sunsubscribe".split())
 ALWAYS_REFUSED = {"cp": set(),
                   "ap": set("watch setnx msetnx hsetnx renamenx lpushx rpushx".split())}
 ALWAYS_FAILS = {"auth", "sentinel"}  # neither server has a password, and Redis is not a Sentinel
@@ -172,6 +172,9 @@ class Run:
             scenario = (first_scenarios.pop() if first_scenarios else
                         self.rng.choices(list(scenarios), scenarios.values())[0])
             try:
+                database = self.rng.choice(DATABASES)
+                for each in self.clients:
+                    each.send([b"select", database])
                 if self.counts["commands"] >= next_large:
                     next_large += COMMANDS_PER_LARGE_COLLECTION
                     client.send(*self.generator.large_collection())
@@ -191,8 +194,7 @@ class Run:
             [f"command {self.counts['commands']}: {difference}", "    after:", *before[-20:]]))
         for client in self.clients:
             for connection in client.ours, client.theirs:
-                keys = [key for _, key in connection.call(b"keys", b"*")[1]]
-                connection.pipeline([[b"unwatch"], [b"del", b"lex", *KEYS, *keys]])
+                connection.pipeline([[b"unwatch"], [b"flushall"]])
         self.history.clear()
 
     def step(self):
@@ -227,6 +229,7 @@ class Run:
             assert is_error(unguarded) and unguarded[1].startswith(b"EXECABORT"), unguarded
             return
         writer = self.rng.choice([other, other, other, client])
+        changes = [words for words in changes if words[0] != b"select"]  # `reads` needs the key
         states = [writer.ours.pipeline(reads)]
         for words in changes:
             writer.send(words)
@@ -275,7 +278,7 @@ class Run:
                                      [b"hello"], [b"hello", b"4"]]))
 
     def subscribe(self, client, _other):
-        for prefix in b"", b"p":
+        for prefix in b"", b"p", b"s":
             channel = b"__keyspace@0__:unused"
             client.send([prefix + b"subscribe", channel], [b"ping"], [b"get", b"unused"],
                         [prefix + b"unsubscribe", channel], [prefix + b"unsubscribe"])

@@ -117,7 +117,8 @@ _FORMS = """
 0.5 flushdb|flushall [SYNC|ASYNC]
 1 ping [<value>]
 1 echo <value>
-1 select 0
+2 select <database>
+1 copy <key> <key> DB <database> [REPLACE]
 0.5 time|info|unwatch
 0.5 client SETNAME first|second
 0.5 client GETNAME|ID
@@ -127,8 +128,8 @@ _FORMS = """
 0.5 latency LATEST|RESET
 0.5 wait 0 1
 0.5 auth <value>
-0.5 publish channel <value>
-0.5 pubsub NUMSUB channel
+0.5 publish|spublish channel <value>
+0.5 pubsub NUMSUB|SHARDNUMSUB channel
 0.5 role
 0.5 sentinel MASTER unknown
 """
@@ -137,6 +138,7 @@ _FORMS = """
 HOMES = {"string": [b"s1", b"s2"], "counter": [b"c"], "hash": [b"h", b"h\0"], "hll": [b"p1", b"p2"],
          "set": [b"a1", b"a2"], "zset": [b"z1", b"z2"], "list": [b"l1", b"l2"]}
 KEYS = [key for keys in HOMES.values() for key in keys]
+DATABASES = [b"0", b"1", b"10"]
 # Deadlines from here on were given as absolute times, so both servers must report them exactly.
 ABSOLUTE_SECONDS = 4_102_444_800
 
@@ -145,6 +147,7 @@ _CHOICES = {
     "key": KEYS,
     # Redis defines lexicographic ranges only if all scores are equal.
     "lex": [b"lex"],
+    "database": DATABASES,
     "member": _MEMBERS,
     "value": [b"", b"x", b"hello world", b"7", b"-3", b"1.5", b" 1", b"007", b"\0\r\n", b"v" * 300],
     "index": b"0 0 0 1 1 2 3 5 -1 -1 -1 -2 -3 -9 100 -100 550 -550".split(),

@@ -23,7 +23,7 @@ def no_read_returns_a_key_that_waits_for_deletion(node, _mode):
 @node_case(MODES)
 def a_refused_select_stops_the_commands_that_follow(node, _mode):
     node.redis("SET", "k", "database 0")
-    replies = node.pipeline([("SELECT", 1), ("FLUSHDB",), ("SET", "k", "1"), ("GET", "k"),
+    replies = node.pipeline([("SELECT", 16), ("FLUSHDB",), ("SET", "k", "1"), ("GET", "k"),
                              ("BLPOP", "l", 1), ("PING",), ("SELECT", 0), ("GET", "k")],
                             check=False)
     assert all(isinstance(reply, Refused) for reply in replies[:5]), replies

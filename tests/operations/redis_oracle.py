@@ -12,7 +12,7 @@ from redis_generator import ABSOLUTE_SECONDS
 CLOCK_TOLERANCE_SECONDS = 300  # between the two executions of a command; TTLs are hours apart
 _SCRATCH = b"scratch"
 _REFUSAL = re.compile(rb"ERR (refused: |\S+ is not allowed in a transaction|a key is required"
-                      rb"|.* supports only |.* only database 0 exists)")
+                      rb"|.* supports only )")
 
 
 def is_error(reply):

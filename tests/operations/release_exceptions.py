@@ -101,6 +101,17 @@ CORRECTIONS = [
             ("operations/permissions_test.py", '"defragment hash ', '"import defragment hash ')]
             for release in (V0_2, V0_3)}),
     Correction(
+        "The permission test requires samples of sharded pub/sub, and database 1 did not exist",
+        edits={release: [("operations/permissions_test.py", 'in self.node.redis("COMMAND"):',
+                          'in (row for row in self.node.redis("COMMAND") if row[0] not in '
+                          '("spublish", "ssubscribe", "sunsubscribe")):'), *more]
+               for release, more in [(V0_2, []), (V0_3, [
+                   ("operations/redis_guards_test.py", '("SELECT", 1)', '("SELECT", 16)')])]}),
+    Correction(
+        "JSON.GET ignored its formatting options",
+        failures={(release, "redis_documents"): ["json.get d indent"]
+                  for release in (V0_1, V0_2, V0_3)}),
+    Correction(
         "A restarted node was ready before it had checked that it holds all its data",
         edits={V0_2: [("operations/members_test.py", 'n1.ready()), ("OK", True))',
                        'wait_until(n1.ready)), ("OK", True))')]}),

@@ -151,6 +151,8 @@ def a_node_without_a_quorum_is_not_a_master():
             assert "role:slave" in node.redis("INFO", "replication")
         error, pong = plain.pipeline([("SET", "k", 1), ("PING",)], check=False)
         assert_equal((str(error).split()[0], pong), ("CLUSTERDOWN", "PONG"))
+        assert_equal(plain.pipeline([("SET", "k", 1), ("WAIT", 1, 100)], check=False)[1], 0)
+        assert_equal(plain.redis("WAIT", 1, 100), 0)
 
         connection = closing.connect()
         connection.send_packed_command(connection.pack_commands([("PING",), ("SET", "k", 1)]))
@@ -160,6 +162,17 @@ def a_node_without_a_quorum_is_not_a_master():
         eventually_equal(lambda: primary_at(plain), None)
         cluster.heal()
         eventually_equal(lambda: plain.redis("ROLE")[0], "master")
+
+
+@cluster_case(["leader", "follower"], on="cp")
+def an_isolated_node_sends_predis_to_the_others(cluster, role):
+    isolated = cluster.leader() if role == "leader" else cluster.others(cluster.leader())[0]
+    cluster.partition(isolated)
+    eventually_equal(lambda: primary_at(isolated), None)
+    query = ("SENTINEL", "get-master-addr-by-name")
+    eventually_equal(lambda: {":".join(x) for x in isolated.pipeline([(*query, "mymaster")] * 40)},
+                     {node.address for node in cluster.others(isolated)})
+    assert_equal(isolated.redis(*query, "unknown"), None)
 
 
 @case

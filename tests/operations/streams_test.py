@@ -134,6 +134,46 @@ def every_reader_and_one_consumer_get_a_new_entry(cluster, placement):
     assert str(replies[0]).startswith("NOGROUP"), replies
 
 
+@node_case([1, 3], on="cp")
+def an_entry_wakes_one_consumer_of_each_group(node, count):
+    def consume(group, name):
+        return block(node, "XREADGROUP", "GROUP", group, name, "COUNT", count, "BLOCK", 0,
+                     "STREAMS", "quiet", "s", ">", ">")
+
+    def ids(consumer):
+        return [int(entry[0].split("-")[0]) for entry in consumer.read_response()[0][1]]
+
+    def writes():  # a write ID ends with the node's sequence number
+        outcome = node.pipeline([("SET", "probe", 1), ("CAPSTAN", "OUTCOME")])[1]
+        return int(outcome[3].split(":")[-1])
+
+    node.pipeline(("XGROUP", "CREATE", key, group, "$", "MKSTREAM")
+                  for key in ("quiet", "s") for group in "gh")
+    other, consumers = consume("h", 0), [consume("g", i) for i in range(50)]
+    before = writes()
+    for i in range(1, 13):
+        node.redis("XADD", "s", i, "f", "v")
+        assert_equal(ids(consumers.pop(0)), [i])
+    assert_equal((ids(other), writes() - before), ([1], 2 * 12 + 2))
+
+    burst = [("MULTI",), *(("XADD", "s", i, "f", "v") for i in range(13, 19)), ("EXEC",)]
+    for commands in burst, [("XGROUP", "SETID", "s", "g", 12)]:
+        node.pipeline(commands)
+        received = [i for _ in range(6 // count) for i in ids(consumers.pop(0))]
+        assert_equal(sorted(received), list(range(13, 19)))
+    node.redis("XGROUP", "DESTROY", "s", "g")
+    assert_equal({str(each.read_response()).split()[0] for each in consumers}, {"NOGROUP"})
+
+
+@node_case(["s", "t"], on="cp")
+def a_reader_keeps_waiting_if_its_key_changes_type(node, key):
+    reader = block(node, "XREAD", "BLOCK", 0, "STREAMS", "s", "t", "$", "$")
+    node.redis("RPUSH", "s", "a")
+    assert not reader.can_read(0.2)
+    node.pipeline([("DEL", key), ("XADD", key, 1, "f", "v")])
+    assert_equal(reader.read_response(), [[key, [["1-0", ["f", "v"]]]]])
+
+
 @cluster_case([DEFAULT_CP, CP_IN_AP])
 def a_stream_survives_everything_and_blocks_a_switch(cluster, placement):
     n1, _, n3 = cluster.nodes

@@ -24,6 +24,8 @@ TEST_CASE("pub/sub mutants: the simulation detects each") {
   CHECK(violates(pubsub::mutants::new_link_not_told, "convergence"));
   CHECK(violates(pubsub::mutants::window_ignored, "window"));
   CHECK(violates(pubsub::mutants::stalled_peer_awaited, "availability"));
+  CHECK(violates(pubsub::mutants::older_setting_adopted, "setting"));
+  CHECK(violates(pubsub::mutants::early_setting_not_shared, "setting"));
 }
 
 }  // namespace

@@ -47,6 +47,7 @@ class PubSubWorld {
     std::unique_ptr<pubsub::Broker> broker;
     std::set<Topic> topics;
     bool ready = false;
+    std::uint64_t setting = 0;                                  // the last value that it had
     std::map<std::pair<Topic::Kind, int>, std::uint64_t> last;  // message number, by publisher
     Micros last_uncongested = 0;
 
@@ -84,6 +85,7 @@ class PubSubWorld {
     host(node).broker = std::make_unique<pubsub::Broker>(net::matches_glob);
     host(node).topics.clear();
     host(node).ready = false;
+    host(node).setting = 0;
     links_.started(node);
   }
 
@@ -111,6 +113,8 @@ class PubSubWorld {
         host(node).broker->flush(time_.now(), [&](MemberId to, const std::string& frame) {
           carry(node, static_cast<int>(to.value) - 1, frame);
         });
+        const std::uint64_t setting = host(node).broker->setting("s");
+        expect(std::exchange(host(node).setting, setting) <= setting, "setting");
         if (!host(node).broker->is_congested()) host(node).last_uncongested = time_.now();
         expect(time_.now() - host(node).last_uncongested < 2 * kSecond, "availability");
       }
@@ -135,6 +139,9 @@ class PubSubWorld {
       one.ready = !one.ready;
       one.broker->set_ready(one.ready);
       one.broker->note_sentinel_client("client", time_.now());
+    } else if (random_.chance(0.03)) {
+      one.broker->raise_setting("s", one.broker->setting("s") + 1 + random_.below(9));
+      if (random_.chance(0.3)) one.broker->share_settings();
     } else if (!one.broker->is_congested()) {
       publish(node, topic(random_.between(0, kChannels - 1)),
               random_.chance(0.5) ? kPayloadMax : 16);
@@ -157,6 +164,7 @@ class PubSubWorld {
       advance(1);
     }
     deaf_node_ = -1;
+    for (Host& one : hosts_) one.broker->share_settings();
     advance(100 * kMillisecond);
     faulty_ = false;
     advance(10 * kSecond);
@@ -177,6 +185,7 @@ class PubSubWorld {
       for (int peer = 0; peer < kNodes; ++peer) {
         expect(peer == node || broker.is_ready(member(peer)) == host(peer).ready, "convergence");
       }
+      expect(host(node).setting == host(0).setting, "setting");
       expect(broker.names(Topic::Kind::kSentinelClient).empty(), "convergence");
     }
   }

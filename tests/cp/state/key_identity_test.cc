@@ -97,7 +97,8 @@ TEST_CASE("key identity: removing a large collection is one small step") {
       CHECK(collections(store.table) == 1);
     }
     CHECK(store.rows(Space::kNow) == 3);  // two elements and the generation
-    CHECK(store.machine.key_events().take() == std::vector<KeyEvent>{{"k", "del"}, {"k", "sadd"}});
+    CHECK(store.machine.key_events().take() ==
+          std::vector<KeyEvent>{{"k", "del"}, {"k", "sadd", true}});
     store.call({"srem", "k", "7", "new"});
     CHECK(store.rows(Space::kNow) == 0);
   }

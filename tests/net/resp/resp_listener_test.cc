@@ -105,10 +105,10 @@ TEST_CASE("resp listener: version 2 leaves few commands, version 3 all, with mes
   CHECK(script.after({{"k", "set"}}) == ">3|$7|message|$16|__keyspace@0__:k|$3|set|");
 }
 
-TEST_CASE("resp listener: the channels of other databases are refused") {
+TEST_CASE("resp listener: the channels of databases that do not exist are refused") {
   ListeningScript script;
-  for (const char* line : {"subscribe __keyspace@1__:k", "psubscribe __keyevent@1__:*",
-                           "subscribe __keyspace@0__:k __keyspace@1__:k"}) {
+  for (const char* line : {"subscribe __keyspace@16__:k", "psubscribe __keyevent@16__:*",
+                           "subscribe __keyspace@0__:k __keyspace@16__:k"}) {
     CAPTURE(line);
     const std::string said = script.line(line);
     CHECK(said.starts_with("-ERR refused: "));
@@ -158,11 +158,10 @@ TEST_CASE("resp listener: so many channels and patterns, of so many bytes") {
             .starts_with("-ERR refused: a connection can subscribe to at most "));
 }
 
-TEST_CASE("resp listener: CONFIG lets clients switch on what is always on") {
+TEST_CASE("resp listener: CONFIG sets and shows the mask") {
   ListeningScript script;
   CHECK(script.line("config set notify-keyspace-events Ex") == "+OK|");
-  CHECK(script.line("config get notify-keyspace-events") ==
-        "*2|$22|notify-keyspace-events|$3|AKE|");
+  CHECK(script.line("config get notify-keyspace-events") == "*2|$22|notify-keyspace-events|$2|xE|");
   CHECK(script.line("config set notify-keyspace-events Q").contains("Invalid event class"));
   CHECK(script.line("config set save x").starts_with("-ERR "));
 }

@@ -210,13 +210,13 @@ TEST_CASE("resp: a transaction is one request, its replies in order") {
   CHECK(script.say("get k") == "$1\r\n1\r\n");
 
   // One mistake, and nothing is done.
-  for (const char* mistake : {"nonsense", "get", "select 1", "dbsize"}) {
+  for (const char* mistake : {"nonsense", "get", "select 16", "flushdb"}) {
     CAPTURE(mistake);
     script.say("multi");
     script.say("set k 6");
     CHECK(script.say(mistake).starts_with("-ERR "));
     CHECK(script.say("exec") == "-EXECABORT Transaction discarded because of previous errors.\r\n");
-    if (std::string_view(mistake) == "select 1") {
+    if (std::string_view(mistake) == "select 16") {
       CHECK(script.say("get k").contains("the last SELECT"));
       CHECK(script.say("select 0") == "+OK\r\n");
     }
