@@ -139,7 +139,8 @@ capstan_unit(capstan_node history COLD FILES node/server/request_history.cc)
 capstan_unit(capstan_node migration FILES node/server/bolt_*.cc node/server/etcd_*.cc)
 capstan_unit(capstan_node server FILES node/*.cc LOCAL kFewRows)
 
-capstan_library(capstan_cli capstan_node)
+capstan_library(capstan_cli capstan_node PRIVATE PkgConfig::HIREDIS)
+capstan_unit(capstan_cli copy FILES cli/copy_*.cc cli/commands_copy.cc)
 capstan_unit(capstan_cli all COLD FILES cli/*.cc)
 
 capstan_library(capstan_fake_disk capstan_core)  # the engines' tests need no other part of sim/

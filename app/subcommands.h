@@ -19,6 +19,7 @@
   X(node, kBackupCommand) \
   X(node, kRestoreBackupCommand) \
   X(node, kExportEtcdCommand) \
+  X(node, kCopyRedisCommand) \
   X(node, kPutCommand) \
   X(node, kGetCommand) \
   X(node, kDelCommand) \

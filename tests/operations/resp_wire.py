@@ -52,7 +52,7 @@ class Connection:
 
 
 @contextmanager
-def redis_server():
+def redis_server(*arguments):
     """Runs Redis 7.0 on a free port without persistence, and yields the port."""
     # Debian's redis-server package adds a system service and a link to this program, which is in
     # redis-tools. The program is the server when it runs under the name redis-server.
@@ -65,7 +65,8 @@ def redis_server():
         os.symlink(program, link)
         process = subprocess.Popen(
             ["setpriv", "--pdeathsig=KILL", link, "--bind", HOST, "--port", str(port), "--dir",
-             directory, "--save", "", "--hz", "500", "--slowlog-log-slower-than", "-1"],
+             directory, "--save", "", "--hz", "500", "--slowlog-log-slower-than", "-1",
+             *map(str, arguments)],
             stdin=subprocess.DEVNULL, stdout=subprocess.DEVNULL)
         try:
             connection = wait_until(lambda: Connection(port), "Redis to start")
