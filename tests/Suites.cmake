@@ -5,7 +5,7 @@
 #   simulation   the deterministic simulator
 #   integration  starts nodes or other programs
 #   long, mutants, fuzz, deploy-tools   only in `./run test all`
-#   apps         only in `./run test apps`
+#   apps         only in `./run test apps` and `./run test apps-large`
 #
 # A suite also has the name of its top directory as a label.
 
@@ -223,10 +223,12 @@ capstan_script(deploy/install 10
   COMMAND ${python} ${root}/tests/deploy/install_test.py ${CMAKE_BINARY_DIR})
 capstan_suite(deploy/validate LABELS deploy-tools SECONDS 30 REALTIME 2
   COMMAND ${python} ${root}/tests/deploy/validate.py)
-foreach(name kubernetes patroni redis_libraries redis_failover)
+foreach(name kubernetes patroni redis_libraries redis_loads redis_failover)
   capstan_suite(apps/${name} SECONDS 180 REALTIME 2
     COMMAND ${python} ${root}/tests/apps/${name}_test.py ${program})
 endforeach()
+capstan_suite(apps/redis_loads_large SECONDS 3300 REALTIME 2
+  COMMAND ${python} ${root}/tests/apps/redis_loads_test.py ${program} /1MB /bulk /backlog)
 capstan_suite(apps/migration SECONDS 60 REALTIME 1
   COMMAND env CAPSTAN_TEST_ETCD_DIR=${release_build}/etcd35/usr/bin
     ${python} ${root}/tests/operations/migration_test.py ${program} --all)

@@ -11,8 +11,9 @@ tiers:
   fuzz         fuzzers for the decoders
   deploy       validation of deploy/ with docker-compose and kube-apiserver
   apps         kube-apiserver, Patroni and Redis libraries; needs micromamba
+  apps-large   Redis libraries with large payloads, bulk calls and backlogs
   release      functional, long and bugs
-  all          everything except apps
+  all          everything except apps and apps-large
 
 Arguments after -- go to CTest, for example: ./run test -- -R '^cp/'
 """
@@ -63,6 +64,7 @@ TIERS = {
     "bugs": [optimised("mutants")],
     "deploy": [optimised("capstan")],
     "apps": [optimised("capstan")],
+    "apps-large": [optimised("capstan")],
     "address-unit": [address(UNIT_PROGRAMS)],
     "address-integration": [DRIVERS, address(f"capstan {UNIT_PROGRAMS}")],
     "thread": [DRIVERS, Build("thread", "build-tsan", "capstan core_tests net_tests")],
@@ -73,7 +75,7 @@ EARLY_BUILDS = {"functional": optimised("capstan lossy_disk")}
 GROUPS = {
     "release": ["functional", "long", "bugs"],
     "address": ["address-unit", "address-integration"],
-    "all": [tier for tier in TIERS if tier not in ("fast", "apps")],
+    "all": [tier for tier in TIERS if tier not in ("fast", "apps", "apps-large")],
 }
 
 
@@ -115,9 +117,10 @@ def add_up(report: Path, logs: Path) -> tuple[Counts, list[str]]:
 
 
 def run_tier(tier: str, ctest_arguments: list[str]) -> tuple[Counts, list[str]]:
-    has_packages = (ROOT / f"tools/packages/{tier}.txt").exists()
-    if has_packages and subprocess.call(["sh", "tools/packages.sh", tier], cwd=ROOT) != 0:
-        return Counts(failed=1), [f"FAILED   the installation of tools/packages/{tier}.txt"]
+    packages = tier.removesuffix("-large")
+    has_packages = (ROOT / f"tools/packages/{packages}.txt").exists()
+    if has_packages and subprocess.call(["sh", "tools/packages.sh", packages], cwd=ROOT) != 0:
+        return Counts(failed=1), [f"FAILED   the installation of tools/packages/{packages}.txt"]
     builds, deferred = TIERS[tier], ""
     if tier in EARLY_BUILDS and not ctest_arguments:
         deferred = " && ".join(shlex.join(build.command()) for build in builds)

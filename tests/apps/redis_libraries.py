@@ -6,8 +6,10 @@ import signal
 import sys
 
 from programs import ROOT, Server, downloaded
+from cluster import DEADLINE, assert_equal
 
-INTERPRETERS = {".py": [sys.executable, "-B"], ".cjs": ["node"], ".rb": ["/usr/bin/ruby"]}
+INTERPRETERS = {".py": [sys.executable, "-B"], ".cjs": ["node"], ".rb": ["/usr/bin/ruby"],
+                ".php": ["php"]}
 
 
 class Client(Server):
@@ -29,3 +31,8 @@ class Client(Server):
 
     def exit_code(self):
         return self._process.poll()
+
+    def finish(self, seconds=DEADLINE):
+        """Waits for a successful exit, and returns the lines of the output."""
+        assert_equal(self._process.wait(seconds), 0)
+        return self.log().splitlines()
