@@ -76,7 +76,7 @@ Planned plan_scan(const RespArgs& args, char within, RespCursors& cursors, Datab
                              !database.contains(one.first) ||
                              !glob.matches(database.name_of(one.first));
                     });
-                    if (glob.exceeded()) return out.error(GlobMatcher::limit_error());
+                    if (glob.exceeded()) return out.limit_error(GlobMatcher::limit_error());
                     const bool values = within == 'h' || within == 'z';
                     out.array(2);
                     out.bulk(std::to_string(next));
