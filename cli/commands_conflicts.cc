@@ -264,6 +264,7 @@ one. A lost increment is added again. For a misrouted write, the command repeats
 all misrouted writes of that node to the key. An ID that is not in capstan
 conflicts exits with 3. For a field or element that lost to a concurrent write,
 the command only names the Redis command to use, and exits with 2.
+The deadline of a lease returns as a TTL.
 )"};
 
 }  // namespace capstan::node
