@@ -65,7 +65,9 @@ def check_load(run, directory, ports):
 @case(["redis", "capstan"], RUNS, sample=lambda _system, run: run.endswith("KB"))
 def load(system, run):
     if system == "redis":
-        with redis_server() as port, tempfile.TemporaryDirectory() as directory:
+        # On a loaded machine, a script that discards a backlog outlasts the default of 5 s.
+        with (redis_server("--busy-reply-threshold", 600_000) as port,
+              tempfile.TemporaryDirectory() as directory):
             check_load(run, Path(directory), [port] * 3)
     else:
         with Cluster("cp", flags=RAFT_TIMINGS) as cluster:

@@ -3,6 +3,7 @@
 const assert = require("node:assert/strict");
 const { setTimeout: sleep } = require("node:timers/promises");
 const { Queue, Worker } = require("bullmq");
+const abort = require("./abort.cjs");
 
 const [port, ...steps] = process.argv.slice(2);
 const connection = { host: "127.0.0.1", port: Number(port) };
@@ -14,7 +15,7 @@ const jobsOf = (name) => Array.from({ length: counts[name] }, (_, n) => ({
 }));
 
 async function work(queue, processor) {
-  const worker = new Worker(queue.name, processor, { connection }).on("error", assert.ifError);
+  const worker = new Worker(queue.name, processor, { connection }).on("error", abort);
   while (await queue.getJobCountByTypes("waiting", "prioritized", "active")) await sleep(50);
   await worker.close();
 }

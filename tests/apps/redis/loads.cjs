@@ -6,6 +6,7 @@ const { readFileSync } = require("node:fs");
 const { createServer } = require("node:http");
 const { setTimeout: sleep } = require("node:timers/promises");
 const Redis = require("ioredis");
+const abort = require("./abort.cjs");
 
 const host = "127.0.0.1";
 const nodes = process.argv.slice(3).map((port) => ({ host, port: Number(port) }));
@@ -26,7 +27,7 @@ async function forAll(action) {
 
 async function runBullmq(add) {
   const { Queue, Worker } = require("bullmq");
-  const queue = new Queue("jobs", { connection: nodes[0] }).on("error", assert.ifError);
+  const queue = new Queue("jobs", { connection: nodes[0] }).on("error", abort);
   for (const batch of batches) {
     await add(queue, batch.map((n) => ({ name: `${n}`, data: payload(n), queueName: "jobs" })));
   }
@@ -37,8 +38,8 @@ async function runBullmq(add) {
     received(data, attemptsMade + 1);
     if (Number(name) === read - 1) await queue.drain();
     return data;
-  }, { connection: nodes[1], lockDuration: 600_000 }).on("error", assert.ifError);
-  worker.on("failed", ({ name }, error) => name === "retried" || assert.ifError(error));
+  }, { connection: nodes[1], lockDuration: 600_000 }).on("error", abort);
+  worker.on("failed", ({ name }, error) => name === "retried" || abort(error));
   while ((await queue.getCompletedCount()) < read) await sleep(100);
   await queue.add("retried", payload("retried"), { attempts: 2, backoff: 100 });
   await queue.add("delayed", payload("delayed"), { delay: 500 });
@@ -86,7 +87,7 @@ const loads = {
 
   async redlock() {
     const Redlock = require("redlock");
-    const redlock = new Redlock([first]).on("clientError", assert.ifError);
+    const redlock = new Redlock([first]).on("clientError", abort);
     const locks = [];
     for (const batch of batches) locks.push(await redlock.lock(batch.map(payload), 86_400_000));
     report("stored", await keyCount());
