@@ -20,10 +20,12 @@ from dataclasses import dataclass
 from pathlib import Path
 
 import build_times
+import bullmq_rate
 import cold_data
 import collection_costs
 import command_costs
 import comparisons
+import copy_rate
 import queue_failover
 import script_rate
 import steady_latency
@@ -71,6 +73,10 @@ def sections(program: str, smoke: bool, seconds: int = STEADY_SECONDS) -> dict[s
                                 command_costs.render, [REDIS, "valgrind"]),
         "queues": Section(lambda: queue_failover.measure(
             program, 1 if smoke else queue_failover.ROUNDS), queue_failover.render, [REDIS]),
+        "bullmq": Section(lambda: bullmq_rate.measure(program, 1, 200) if smoke
+                          else bullmq_rate.measure(program), bullmq_rate.render, [REDIS, "node"]),
+        "copy": Section(lambda: copy_rate.measure(program, 1, 50_000) if smoke
+                        else copy_rate.measure(program), copy_rate.render, [REDIS, "redis-cli"]),
         "build": Section(build_times.measure, build_times.render, ["git"]),
     }
 

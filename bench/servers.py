@@ -75,6 +75,13 @@ def free_port() -> int:
             return port
 
 
+def cpu_seconds(pid: int) -> float:
+    """The user and system time of all threads of a process."""
+    with open(f"/proc/{pid}/stat") as stat:
+        ticks = stat.read().rpartition(")")[2].split()[11:13]
+    return sum(map(int, ticks)) / os.sysconf("SC_CLK_TCK")
+
+
 def accepts_writes(port: int) -> bool:
     try:
         return Client(port).call("SET ready 1") == "OK"
