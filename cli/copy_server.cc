@@ -5,6 +5,7 @@
 
 #include "cli/cli.h"
 #include "core/util/ascii.h"
+#include "datatypes/databases.h"
 #include "net/grpc/grpc_text.h"
 #include "net/io/tls_context.h"
 #include "net/service/json_text.h"
@@ -167,7 +168,7 @@ bool Server::shares_data_with(const Server& other) const {
 const KeyspaceRule* Server::keyspace_of(const std::string& key) const {
   if (!keyspaces_) return nullptr;
   if (database_ == 0) return &keyspaces_->of(key);
-  return &keyspaces_->of("__capstan_db/" + std::to_string(database_) + "/" + key);
+  return &keyspaces_->of(std::string(kDatabaseArea) + std::to_string(database_) + "/" + key);
 }
 
 std::string Server::info(const std::string& field) const {
