@@ -30,8 +30,8 @@ def large_members_behave_as_in_redis(cluster, placement):
         redis.call('zremrangebyrank', 'z', 0, #jobs)
         return redis.call('rpush', 'q', unpack(jobs))"""
     commands = """RPUSH q M; ZINCRBY y 2 M; ZRANK y M; ZUNIONSTORE u 2 y z; ZPOPMIN u; ZREM y M;
-        HSET h M 1; HINCRBY h M 2; COPY h g; HSCAN g 0; HDEL h M; DEL g; SADD s M; SMOVE s t M;
-        SUNIONSTORE s t; RENAME s t; SISMEMBER t M; SPOP t; PFADD p M; PFCOUNT p"""
+        HSET h M 1; HINCRBY h M 2; COPY h g REPLACE; HSCAN g 0; HDEL h M; DEL g; SADD s M;
+        SMOVE s t M; SUNIONSTORE s t; RENAME s t; SISMEMBER t M; SPOP t; PFADD p M; PFCOUNT p"""
     with comparing(cluster.nodes[0]) as send:
         for size in (65_500, 70_000, 1_000_000, 1_570_000):
             for command in commands.split(";"):
@@ -53,6 +53,7 @@ def large_members_survive_rebuilds_switches_and_backups(cluster, placement):
         wait_until(lambda: n1.redis("ZADD", key, 1, each) in (0, 1), "the write")
     cluster.start()
     everywhere(cluster, *state)
+    wait_until(lambda: n1.redis("SET", key + "2", 1), "a write")  # an index forces no checkpoint
     cluster.checkpoint()
     n3.wipe()
     cluster.start()

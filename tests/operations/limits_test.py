@@ -27,7 +27,7 @@ def excesses(p):
     def document(value):
         return [("JSON.SET", p + "j", "$", json.dumps(value))]
 
-    crowded = long(64 * KIB - 80)
+    crowded = long(64 * KIB - 50)
     inserts = [("LINSERT", crowded, ("BEFORE", "AFTER")[i % 2], i, i + 1) for i in range(20)]
     costly = "local s = ('x'):rep(1e5) for i = 1, 500 do tonumber(s) end "
     return {

@@ -129,7 +129,7 @@ def every_member_and_every_replay_get_the_same_result(cluster, version):
     """The recorded text is part of the log format. A change needs a new cluster version."""
     recorded = "{}|table: {}|nannan|nan 1.0290057594210951 -0.85220084976718879 0|{}".format(*{
         3: ("11 4 9 5 7 3 12 8 1 2 10 6", "0x0000a920", 767521791),
-        4: ("ORDER", "ADDRESS", 0)}[version])
+        4: ("12 1 4 6 11 9 5 2 7 3 10 8", "0x0000ad40", 41630345)}[version])
     for node in cluster.nodes:
         node.flags.append(f"--max-cluster-version={version}")
     cluster.bootstrap()
