@@ -55,7 +55,7 @@ DataResult bounded_add(DataStore& store, const Args& args) {
   if (!amount) return no_amount();
   const escrow::Balance now = escrow::balance(parts_of(store, args[1]), store.context().member());
   if (now.total > kMost - *amount)
-    return error("ERR refused: the counter would exceed 2^53. Not applied");
+    return limit_error("ERR refused: the counter would exceed 2^53. Not applied");
   store.add(part_name(key, store.context().member()), *amount);
   return {now.total + *amount};
 }

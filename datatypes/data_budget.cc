@@ -12,6 +12,9 @@ namespace {
 // Results omit the collection's key, so a key of ordinary length is not counted for each element.
 constexpr std::size_t kFreePrefixBytes = 64;
 
+// One lookup answers the calls of table() for all types of a key (datatypes/type_index.h).
+constexpr std::size_t kTableAccessCost = 16;
+
 // Never leaves this file's functions.
 struct OverBudget : std::exception {};
 
@@ -25,19 +28,22 @@ class MeteredStore final : public DataStore {
   std::optional<std::string> get(const std::string& name) const override {
     std::optional<std::string> value = store_.get(name);
     const std::size_t size = value ? value->size() : 0;
-    require(budget_.read(kLookupCost + name.size() + size) && budget_.hold(size));
+    require(budget_.read(lookup_cost(value.has_value()) + name.size() + size) &&
+            budget_.hold(size));
     return value;
   }
   bool has(const std::string& name) const override {
-    charge_work(kLookupCost + name.size());
-    return store_.has(name);
+    const bool found = store_.has(name);
+    charge_work(lookup_cost(found) + name.size());
+    return found;
   }
   std::optional<std::int64_t> moment(const std::string& key) const override {
-    charge_work(kLookupCost + key.size());
-    return store_.moment(key);
+    const std::optional<std::int64_t> found = store_.moment(key);
+    charge_work(lookup_cost(found.has_value()) + key.size());
+    return found;
   }
   const Table& table() const override {
-    charge_work(kLookupCost);
+    charge_work(budget_.limits().version_4 ? kTableAccessCost : kLookupCost);
     return store_.table();
   }
 
@@ -66,26 +72,26 @@ class MeteredStore final : public DataStore {
   }
 
   void put(const std::string& name, std::string value) override {
-    charge_put(name.size(), value.size());
+    charge_put(name, value.size());
     store_.put(name, std::move(value));
   }
   void add(const std::string& name, std::int64_t by) override {
-    charge_put(name.size(), sizeof by);
+    charge_put(name, sizeof by);
     store_.add(name, by);
   }
   bool is_integer_counter(const std::string& name) const override {
     return store_.is_integer_counter(name);
   }
   void add_up_to(const std::string& name, const std::string& sum, CounterKind kind) override {
-    charge_put(name.size(), sum.size());
+    charge_put(name, sum.size());
     store_.add_up_to(name, sum, kind);
   }
   void keep(const std::string& name) override {
-    charge_put(name.size(), 0);
+    charge_put(name, 0);
     store_.keep(name);
   }
   void set_moment(const std::string& key, std::int64_t moment) override {
-    charge_put(expiry_set().size() + key.size(), sizeof moment);
+    charge_expiry(key, sizeof moment);
     store_.set_moment(key, moment);
   }
   void erase(const std::string& name) override {
@@ -106,7 +112,7 @@ class MeteredStore final : public DataStore {
     store_.reclaim(name);
   }
   void remove_later(const std::string& key) override {
-    charge_put(expiry_set().size() + key.size(), 0);
+    charge_expiry(key, 0);
     store_.remove_later(key);
   }
 
@@ -140,8 +146,17 @@ class MeteredStore final : public DataStore {
   bool charge_element(std::size_t bytes, std::size_t prefix) const {
     return budget_.read(kElementCost + bytes) && budget_.hold(kElementCost + bytes - prefix);
   }
-  void charge_put(std::size_t name, std::size_t value) {
-    require(budget_.check_row(name, value) && budget_.write(name + value));
+  std::size_t lookup_cost(bool found) const {
+    return found || !budget_.limits().version_4 ? kLookupCost : kElementCost;
+  }
+  void charge_put(ByteView name, std::size_t value) {
+    require(budget_.check_row(name, value) && budget_.write(name.size() + value));
+  }
+  // The name is built only if it is too long.
+  void charge_expiry(const std::string& key, std::size_t value) {
+    const std::size_t name = expiry_set().size() + key.size();
+    name > kKeyBytesMax ? charge_put(expiry_name(key), value)
+                        : require(budget_.write(name + value));
   }
 
   DataStore& store_;

@@ -110,16 +110,18 @@ DataResult hincrbyfloat(DataStore& store, const Args& args) {
   return add_fraction(store, hash.at(args[2]), args[3], "ERR hash value is not a float");
 }
 
-DataResult too_long_string() {
-  return error("ERR string exceeds maximum allowed size of " + std::to_string(kRequestBytesMax) +
-               " bytes");
+DataResult too_long_string(std::size_t bytes) {
+  constexpr std::size_t kRedisStringBytesMax = std::size_t{512} << 20;
+  const auto refuse = bytes > kRedisStringBytesMax ? error : limit_error;
+  return refuse("ERR string exceeds maximum allowed size of " + std::to_string(kRequestBytesMax) +
+                " bytes");
 }
 
 DataResult append(DataStore& store, const Args& args) {
   std::optional<std::string> old = store.get(args[1]);
   if (!old && has_collection(store, args[1])) return not_a_string(store, args[1]);
   std::string value = std::move(old).value_or("") + args[2];
-  if (value.size() > kRequestBytesMax) return too_long_string();
+  if (value.size() > kRequestBytesMax) return too_long_string(value.size());
   const std::size_t size = value.size();
   put_keeping_moment(store, args[1], std::move(value));
   return number(size);
@@ -134,7 +136,7 @@ DataResult setrange(DataStore& store, const Args& args) {
   std::string value = std::move(old).value_or("");
   if (args[3].empty()) return number(value.size());
   const auto at = static_cast<std::size_t>(*offset);
-  if (at > kRequestBytesMax || at + args[3].size() > kRequestBytesMax) return too_long_string();
+  if (at + args[3].size() > kRequestBytesMax) return too_long_string(at + args[3].size());
   value.resize(std::max(value.size(), at + args[3].size()));
   value.replace(at, args[3].size(), args[3]);
   const std::size_t size = value.size();

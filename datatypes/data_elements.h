@@ -28,6 +28,10 @@ inline constexpr std::size_t kRowsAtOnce = 4096;
 inline constexpr std::size_t kChunkRowBytes = 512;
 
 inline DataResult error(std::string text) { return {DataError{std::move(text)}}; }
+// A limit that Redis lacks. It also refuses the transaction or script around the command.
+inline DataResult limit_error(std::string text) {
+  return {DataError{std::move(text)}, Reason::kNone, true};
+}
 inline DataResult needs_cp(std::string text) {
   return {DataError{std::move(text)}, Reason::kNotInAp};
 }
@@ -114,6 +118,9 @@ class Elements {
   }
   std::string at(const std::string& element) const { return name_ + element; }
   const std::string& name() const { return name_; }
+  bool can_hold(ByteView element) const {
+    return fits_row_name(name_, element.size(), store_.context().allows_large_members());
+  }
 
   std::string end() const { return end_of_collection(name_); }
 
@@ -142,11 +149,11 @@ class Elements {
 
 // Would its name be too long under this key? What a client names itself was checked before.
 inline bool is_too_long(const Elements& elements, ByteView element) {
-  return elements.name().size() + element.size() > kKeyBytesMax;
+  return !elements.can_hold(element);
 }
 inline DataResult too_long() {
-  return error("ERR refused: the element length plus twice the key length must not exceed " +
-               std::to_string(kKeyBytesMax) + " bytes. Nothing changed");
+  return limit_error("ERR refused: the element length plus twice the key length must not exceed " +
+                     std::to_string(kKeyBytesMax) + " bytes. Nothing changed");
 }
 
 // ---- What sets, sorted or not, and hashes share -------------------------------------------------

@@ -261,20 +261,20 @@ bool is_within(const Json& value, std::size_t depth_max) {
           }));
 }
 // A value that a client sends.
-std::expected<Json, std::string> read_value(const std::string& text, std::size_t outside) {
+std::expected<Json, DataResult> read_value(const std::string& text, std::size_t outside) {
   Json value = Json::parse(text, nullptr, false);
   if (value.is_discarded())
-    return std::unexpected("ERR the value is not valid JSON. Strings must be quoted");
+    return std::unexpected(error("ERR the value is not valid JSON. Strings must be quoted"));
   if (outside <= kDocumentDepthMax && is_within(value, kDocumentDepthMax - outside)) return value;
-  return std::unexpected("ERR refused: a document can have at most " +
-                         std::to_string(kDocumentDepthMax) + " levels of nesting");
+  return std::unexpected(limit_error("ERR refused: a document can have at most " +
+                                     std::to_string(kDocumentDepthMax) + " levels of nesting"));
 }
 
 DataResult too_large() {
-  return error("ERR refused: the document is too large. A write is limited to " +
-               std::to_string(kDocumentBytesMax) +
-               " bytes, counting the key and full path of each value. A path is limited to " +
-               std::to_string(kKeyBytesMax) + " bytes. Nothing changed");
+  return limit_error("ERR refused: the document is too large. A write is limited to " +
+                     std::to_string(kDocumentBytesMax) +
+                     " bytes, counting the key and full path of each value. A path is limited to " +
+                     std::to_string(kKeyBytesMax) + " bytes. Nothing changed");
 }
 
 std::string_view type_of(const Json& value) {
@@ -318,7 +318,7 @@ DataResult written(DataStore& store, const Args& args, bool merges) {
   const auto place = read_place(args[2]);
   if (!place) return error(place.error());
   const auto value = read_value(args[3], place->depth);
-  if (!value) return error(value.error());
+  if (!value) return value.error();
   if ((if_absent || if_there) && !store.context().decides()) return cannot_decide();
   Document document(store, args[1]);
   if (!document.usable()) return wrong_type();

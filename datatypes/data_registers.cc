@@ -98,10 +98,10 @@ DataResult mv_set(DataStore& store, const Args& args) {
     return std::ranges::find(replaced, one.first) == replaced.end();
   };
   if (static_cast<std::size_t>(std::ranges::count_if(now, stays)) >= kSiblingsMax) {
-    return error("ERR refused: the register has reached the limit of " +
-                 std::to_string(kSiblingsMax) +
-                 " siblings. Not applied. Read them with MV.GET, then write the resolved value "
-                 "with the returned context");
+    return limit_error(
+        "ERR refused: the register has reached the limit of " + std::to_string(kSiblingsMax) +
+        " siblings. Not applied. Read them with MV.GET, then write the resolved value "
+        "with the returned context");
   }
   // Also what has not come here yet.
   for (const std::string& name : replaced) store.erase(named(key, kValue, name));

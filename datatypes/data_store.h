@@ -35,6 +35,8 @@ class DataContext {
   // of that release.
   virtual bool legacy_rules() const { return false; }
 
+  // Whether a member or field may have kMemberBytesMax.
+  virtual bool allows_large_members() const { return false; }
   virtual bool has_streams() const { return false; }
 
   // Whether any key has a TTL (datatypes/expiry.h).

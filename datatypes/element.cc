@@ -2,6 +2,7 @@
 //
 //   "tally": Collection               v element count, [CP: v revision of the last change]
 //   "tally": "n"                      v number of live collections
+//   "tally": "w", collection          v elements whose names exceed 65 KiB (cluster version 4)
 //   "order": Sorted set or expiry set, sortable be64 score, element
 //                                     Empty
 //
@@ -34,6 +35,8 @@ namespace {
 constexpr ByteView kCollections = "n";
 constexpr char kGenerationMark = '#';
 constexpr std::size_t kGenerationBytes = 1 + sizeof(std::uint64_t);
+// No member before cluster version 4 has such a name, even with a generation.
+constexpr std::size_t kLargeNameBytes = kKeyBytesMax + 1024;
 constexpr ByteView kEnd("\0\1", 2);
 
 // Where the element begins in its name.
@@ -75,6 +78,13 @@ std::uint64_t change(Table& table, ByteView key, int by, Revision revision = {})
   return count;
 }
 
+bool has_members(ByteView collection) {
+  const auto type = static_cast<DataType>(collection.back());
+  return type == DataType::kHash || type == DataType::kSet || type == DataType::kSortedSet;
+}
+
+std::string large_members_row(ByteView collection) { return std::string("w").append(collection); }
+
 }  // namespace
 
 std::string collections_from(ByteView key) {
@@ -113,6 +123,16 @@ bool is_client_collection(ByteView name) {
   return name == collection_name(parts.key, parts.type, parts.generation) && is_clients(name);
 }
 
+bool fits_row_name(ByteView collection, std::size_t element_bytes, bool large_members) {
+  if (collection.size() + element_bytes <= kKeyBytesMax) return true;
+  return large_members && has_members(collection) && collection.size() <= kKeyBytesMax &&
+         element_bytes <= kMemberBytesMax;
+}
+
+std::uint64_t large_member_weight(const Table& table, ByteView collection) {
+  return read(table, large_members_row(collection)) * (kRowNameBytesMax / kKeyBytesMax);
+}
+
 bool has_order(ByteView element) {
   const auto type = static_cast<DataType>(element[prefix_size(element) - 1]);
   return type == DataType::kSortedSet || type == DataType::kExpiry;
@@ -133,6 +153,9 @@ void element_changed(Table& table, IndexBatch& batch, ByteView element,
   if (was.has_value() != is.has_value()) {
     const int by = is ? 1 : -1;
     const std::uint64_t count = change(table, collection, by, revision);
+    if (element.size() > kLargeNameBytes && has_members(collection)) {
+      change(table, large_members_row(collection), by);
+    }
     const bool came_or_went = is ? count == 1 : count == 0;
     if (came_or_went) update_type_index(table, collection, is.has_value());
     if (came_or_went && is_clients(collection)) change(table, kCollections, by);

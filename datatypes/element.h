@@ -78,6 +78,11 @@ ByteView collection_prefix(ByteView name);
 // Whether the name is that of a client's collection, without an element.
 bool is_client_collection(ByteView name);
 
+// Whether a row of this name may be stored. `large_members` requires cluster version 4.
+bool fits_row_name(ByteView collection, std::size_t element_bytes, bool large_members);
+// The rows that a removal must count for the collection's large members, besides one for each.
+std::uint64_t large_member_weight(const Table& table, ByteView collection);
+
 // Does its value matter to them?
 bool has_order(ByteView element);
 // An element had a value, or was not there, and now has another, or is gone.

@@ -1,11 +1,12 @@
 // Finds the elements of a collection by position.
 //
-// A query takes logarithmic time with a rank index (datatypes/rank_index.h), and scans the elements
-// without one. Its result and its budget charges are the same in both cases, because the members of
-// a CP cluster build their indexes at different times.
+// A query takes logarithmic time with an index (datatypes/rank_index.h, datatypes/interim_ranks.h),
+// and scans the elements without one. Its result and its budget charges are the same in both cases,
+// because the members of a CP cluster build their indexes at different times.
 #pragma once
 
 #include <cstddef>
+#include <memory>
 #include <optional>
 #include <span>
 #include <string>
@@ -50,6 +51,7 @@ class ElementOrder {
     std::size_t begin, end;
   };
 
+  const Table& index_rows() const { return interim_ ? *interim_ : table_; }
   Ranks ranks_of(const Index& index, const SortKeyRange& range) const;
   void scan(const SortKeyRange& range, bool backwards, std::size_t skip,
             const CountedTree::KeyVisitor& visit) const;
@@ -61,6 +63,7 @@ class ElementOrder {
   std::string collection_;
   std::size_t size_;
   std::optional<Index> index_;
+  std::shared_ptr<const Table> interim_;
 };
 
 // The element at `index` in the order of names. Requires index < elements.size(), and a collection

@@ -37,8 +37,14 @@ bool remove_key(DataStore& store, const std::string& key, RemovalCause cause,
     if (has_ended(store, key)) return false;
     std::size_t elements = 0;
     if (has_collection(store, key)) {
-      CollectionSizes sizes(key, generation_of(store, key));
-      for (const DataType type : types_in(store)) elements += sizes.of(store.table(), type);
+      const std::uint64_t generation = generation_of(store, key);
+      CollectionSizes sizes(key, generation);
+      for (const DataType type : types_in(store)) {
+        const Table& table = store.table();
+        if (const std::size_t size = sizes.of(table, type); size > 0) {
+          elements += size + large_member_weight(table, collection_name(key, type, generation));
+        }
+      }
     }
     if (elements > allowance) {
       store.remove_later(key);
@@ -58,9 +64,11 @@ bool remove_key(DataStore& store, const std::string& key, RemovalCause cause,
   std::size_t rows = 0;
   CollectionSizes sizes(key, generation);
   for (const DataType type : types_in(store)) {
-    const std::size_t size = sizes.of(store.table(), type);
-    rows += size;
-    if (size > 0) live.push_back(collection_name(key, type, generation));
+    const Table& table = store.table();
+    if (const std::size_t size = sizes.of(table, type); size > 0) {
+      live.push_back(collection_name(key, type, generation));
+      rows += size + large_member_weight(table, live.back());
+    }
   }
   if (live.empty()) return has_string;
   if (rows <= allowance) {

@@ -26,8 +26,8 @@ DataResult bad_integer() { return error("ERR value is not an integer or out of r
 DataResult bad_syntax() { return error("ERR syntax error"); }
 DataResult bad_count() { return error("ERR value is out of range, must be positive"); }
 DataResult key_too_long() {
-  return error("ERR refused: the key and the position of a list element must not exceed " +
-               std::to_string(kKeyBytesMax) + " bytes. Nothing changed");
+  return limit_error("ERR refused: the key and the position of a list element must not exceed " +
+                     std::to_string(kKeyBytesMax) + " bytes. Nothing changed");
 }
 
 std::optional<End> parse_end(const std::string& word) {
@@ -181,10 +181,11 @@ DataResult linsert(DataStore& store, const Args& args) {
   if (pivot == size) return {std::int64_t{-1}};
   const std::optional<std::string> position = list.position_for(after ? pivot + 1 : pivot);
   if (!position) {
-    return error("ERR refused: the key and the position of a list element must not exceed " +
-                 std::to_string(kKeyBytesMax) +
-                 " bytes, and nested inserts have used them up here. Nothing changed. Rebuild the "
-                 "list with RPUSH");
+    return limit_error(
+        "ERR refused: the key and the position of a list element must not exceed " +
+        std::to_string(kKeyBytesMax) +
+        " bytes, and nested inserts have used them up here. Nothing changed. Rebuild the "
+        "list with RPUSH");
   }
   list.put("linsert", *position, args[4]);
   return number(size + 1);

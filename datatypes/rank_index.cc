@@ -5,6 +5,7 @@
 #include <vector>
 
 #include "datatypes/element.h"
+#include "datatypes/interim_ranks.h"
 #include "datatypes/list_index.h"
 #include "datatypes/type_index.h"
 
@@ -63,6 +64,7 @@ void update_rank_index(Table& table, ByteView collection,
   if (type_of_collection(collection) == DataType::kList) {
     return ListIndex(table, collection).apply(table, edits);
   }
+  InterimRanks::update(table, collection, edits);
   if (!gets_index_when_large(collection)) return;
   const std::size_t size = tally_of(table, collection);
   if (size + edits.size() < kRankIndexKeepSize) return;  // it was too small before the edits too
@@ -100,6 +102,7 @@ bool RankIndexBuilder::step(ClusterVersion version) {
     if (table_.prepare_scan(Space::kTally)) build_pending();
     return true;
   }
+  table_.interim_ranks().reset();
   if (next_collection_.empty()) return indexed_types;
   if (table_.prepare_scan(Space::kTally)) schedule_stored_collections();
   return true;

@@ -1,11 +1,14 @@
 #include "datatypes/request_budget.h"
 
+#include <algorithm>
 #include <string>
+#include <utility>
 #include <variant>
 #include <vector>
 
 #include "core/storage/table.h"
 #include "core/util/check.h"
+#include "datatypes/element.h"
 
 namespace capstan {
 namespace {
@@ -72,16 +75,38 @@ bool RequestBudget::write(std::uint64_t bytes) {
   return require(written_ <= limits_.write_bytes, Limit::kWrite);
 }
 
-bool RequestBudget::check_row(std::size_t name_bytes, std::size_t value_bytes) {
-  return require(name_bytes <= kKeyBytesMax, Limit::kName) &&
+bool RequestBudget::check_row(ByteView name, std::size_t value_bytes) {
+  bool fits = name.size() <= kKeyBytesMax;
+  if (!fits && is_element(name)) {
+    const ByteView collection = collection_prefix(name);
+    fits = fits_row_name(collection, name.size() - collection.size(), limits_.version_4);
+  }
+  return require(fits, Limit::kName) &&
          require(value_bytes <= limits_.input.request_bytes, Limit::kValue);
 }
 
-void RequestBudget::abort(Reason reason, const char* detail) {
+std::uint64_t RequestBudget::instructions_max() const {
+  constexpr std::uint64_t kInstructions = 100'000'000, kPerReadBytes = std::uint64_t{512} << 20;
+  const std::uint64_t multiple = limits_.version_4 ? limits_.read_bytes / kPerReadBytes : 1;
+  return kInstructions * std::max<std::uint64_t>(multiple, 1);
+}
+
+void RequestBudget::abort(Reason reason, std::string detail) {
   if (exceeded()) return;
   exceeded_ = Limit::kOther;
-  other_reason_ = reason;
-  other_detail_ = detail;
+  other_ = std::make_shared<const Refusal>(Refusal{reason, std::move(detail)});
+}
+
+void RequestBudget::check_results(const TxnResult& results) {
+  if (!limits_.version_4) return;
+  for (const ResponseOp& op : results.responses) {
+    if (const auto* nested = std::get_if<TxnResult>(&op.result)) check_results(*nested);
+    const auto* data = std::get_if<DataResult>(&op.result);
+    if (data == nullptr || !data->over_limit) continue;
+    const std::string& error = std::get<DataError>(data->value).text;
+    return abort(Reason::kLimitExceeded,
+                 error.substr(error.find(' ') + 1) + ". No command of the request was applied.");
+  }
 }
 
 Refusal RequestBudget::refusal() const {
@@ -105,12 +130,22 @@ Refusal RequestBudget::refusal() const {
       return over("stored key", kKeyBytesMax,
                   ". Not applied. An element, a TTL or a lease adds to the length of a key.");
     case Limit::kOther:
-      return {other_reason_, other_detail_};
+      return *other_;
     case Limit::kValue:
     case Limit::kNone:
       break;
   }
   return over("stored value", limits_.input.request_bytes, ". Not applied.");
+}
+
+bool has_several_commands(const TxnRequest& txn) {
+  const auto has_several = [](const std::vector<RequestOp>& branch) {
+    return std::ranges::any_of(branch, [&](const RequestOp& op) {
+      return std::holds_alternative<TxnRequest>(op.op) ||
+             (branch.size() > 1 && std::holds_alternative<DataRequest>(op.op));
+    });
+  };
+  return has_several(txn.success) || has_several(txn.failure);
 }
 
 std::size_t result_bytes(const KeyValue& row) {

@@ -5,13 +5,15 @@
 //
 // The charges of a CP write decide whether it is applied, so they are part of the Raft log format.
 // They must depend only on the command and the replicated state. A release that changes them needs
-// a new command kind.
+// a new command kind, as RequestLimits::version_4 has.
 #pragma once
 
 #include <cstddef>
 #include <cstdint>
+#include <memory>
 
 #include "core/api/reply.h"
+#include "core/api/request.h"
 #include "core/util/limits.h"
 
 namespace capstan {
@@ -41,10 +43,17 @@ class RequestBudget {
   // Writes or deletes one row.
   bool write(std::uint64_t bytes);
   // Checks that a row of this size fits a peer message and a WAL record. Charges nothing.
-  bool check_row(std::size_t name_bytes, std::size_t value_bytes);
+  bool check_row(ByteView name, std::size_t value_bytes);
 
-  // Exceeds the budget for another cause. `detail` must be a constant.
-  void abort(Reason reason, const char* detail);
+  // The scripts of a request share one instruction limit, which their sandbox enforces.
+  std::uint64_t instructions_max() const;
+  std::uint64_t instructions() const { return instructions_; }
+  void set_instructions(std::uint64_t total) { instructions_ = limits_.version_4 ? total : 0; }
+
+  // Exceeds the budget for another cause.
+  void abort(Reason reason, std::string detail);
+  // Aborts if a command has failed with DataResult::over_limit.
+  void check_results(const TxnResult& results);
 
   const RequestLimits& limits() const { return limits_; }
   bool limited() const { return limited_; }
@@ -62,14 +71,17 @@ class RequestBudget {
   RequestLimits limits_;
   bool limited_ = false;
   Limit exceeded_ = Limit::kNone;
-  Reason other_reason_ = {};
-  const char* other_detail_ = nullptr;
+  std::shared_ptr<const Refusal> other_;
+  std::uint64_t instructions_ = 0;
   std::uint64_t read_ = 0;
   std::uint64_t held_ = 0;
   std::uint64_t written_ = 0;
   const Table* table_ = nullptr;
   std::uint64_t table_work_before_ = 0;
 };
+
+// Whether one command of the transaction could fail while others take effect.
+bool has_several_commands(const TxnRequest& txn);
 
 // The size of a result, as RequestLimits::reply_bytes counts it.
 std::size_t result_bytes(const KeyValue& row);

@@ -8,6 +8,7 @@
 
 #include <algorithm>
 #include <array>
+#include <set>
 #include <utility>
 #include <variant>
 
@@ -61,7 +62,8 @@ DataRequest ScriptCall::request() const {
   out.args.reserve(kFirstKey + keys.size());
   out.args.emplace_back(kScriptRows[read_only ? 0 : 1].name);
   out.args.emplace_back();
-  out.args.emplace_back(source);
+  out.args.emplace_back(shared ? ByteView() : source);
+  out.script = shared;
   out.args.push_back(std::move(input));
   for (const ByteView key : keys) {
     if (!key.empty()) out.args.emplace_back(key);  // libraries pass "" for an unused key
@@ -70,7 +72,9 @@ DataRequest ScriptCall::request() const {
 }
 
 std::optional<ScriptCall> ScriptCall::of(const DataRequest& request) {
-  ScriptCall call{.source = request.args[2], .read_only = request.args[0] == kScriptRows[0].name};
+  ScriptCall call{.source = request.script ? request.script->source : request.args[2],
+                  .shared = request.script,
+                  .read_only = request.args[0] == kScriptRows[0].name};
   Reader in(request.args[3]);
   call.protocol = in.u8();
   call.seed = in.u64();
@@ -88,6 +92,24 @@ bool has_script(const TxnRequest& txn) {
   bool found = false;
   each_script(txn, [&](const DataRequest&) { found = true; });
   return found;
+}
+
+std::size_t shared_script_bytes(const TxnRequest& txn) {
+  std::size_t bytes = 0;
+  const SharedScript* first = nullptr;  // a single script needs no allocation
+  std::set<const SharedScript*> others;
+  each_shared_call(txn, [&](const DataRequest& call) {
+    const SharedScript* const script = call.script.get();
+    if (script == first || (first != nullptr && !others.insert(script).second)) return;
+    if (first == nullptr) first = script;
+    bytes += script->source.size();
+  });
+  return bytes;
+}
+
+void embed_script(DataRequest& call) {
+  call.args[2] = call.script->source;
+  call.script.reset();
 }
 
 void restrict_scripts(TxnRequest& txn, const std::function<bool(ByteView)>& applies) {

@@ -4,9 +4,11 @@
 //
 // The input holds everything that a run depends on besides the stored data. The keys route the
 // request. The scope is "declared" if the script may use no other key, and otherwise empty.
+// With DataRequest::script, the source argument is empty, and a request counts each script once.
 #pragma once
 
 #include <cstdint>
+#include <memory>
 #include <optional>
 #include <span>
 #include <string>
@@ -20,6 +22,7 @@ struct ScriptCall {
   static constexpr int kFirstKey = 4;
 
   ByteView source;
+  std::shared_ptr<const SharedScript> shared = {};  // if set, it has the source
   std::vector<ByteView> keys = {}, arguments = {};
   bool read_only = false;
   int protocol = 2;  // of the reply
@@ -33,6 +36,21 @@ struct ScriptCall {
 
 inline bool is_script(const DataCommand& command) { return command.run == nullptr; }
 bool has_script(const TxnRequest& txn);
+
+// Visits the calls that have a shared script, in the order of their encoding.
+template <class Txn, class Visit>
+void each_shared_call(Txn& txn, const Visit& visit) {
+  for (auto* branch : {&txn.success, &txn.failure}) {
+    for (auto& op : *branch) {
+      if (auto* nested = std::get_if<TxnRequest>(&op.op)) each_shared_call(*nested, visit);
+      if (auto* data = std::get_if<DataRequest>(&op.op); data && data->script) visit(*data);
+    }
+  }
+}
+// The size of the distinct shared scripts.
+std::size_t shared_script_bytes(const TxnRequest& txn);
+// Copies the shared script into the source argument.
+void embed_script(DataRequest& call);
 
 // Restricts the scripts of a transaction to their declared keys, if `applies` to their first key.
 void restrict_scripts(TxnRequest& txn, const std::function<bool(ByteView first_key)>& applies);

@@ -224,6 +224,17 @@ std::optional<Refusal> Auth::must_hold(const std::optional<Principal>& who, cons
                      (which == &Rights::read ? "read" : "write") + " all of the requested keys"};
 }
 
+std::optional<std::vector<KeyRange>> Auth::writable_ranges(
+    const std::optional<Principal>& who) const {
+  if (!enabled_ || !must_be_root(who)) return std::nullopt;
+  std::vector<KeyRange> ranges;
+  if (!who || !users_.contains(who->name)) return ranges;
+  for (const auto& [from, to] : rights_of(who->name, users_.at(who->name)).write) {
+    ranges.push_back({from, to.empty() ? std::string(1, '\0') : to});
+  }
+  return ranges;
+}
+
 std::optional<Refusal> Auth::must_read(const std::optional<Principal>& who,
                                        const KeyRange& range) const {
   return must_hold(who, range, &Rights::read);

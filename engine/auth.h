@@ -67,6 +67,8 @@ class Auth {
                                    const KeyRange& range) const;
   std::optional<Refusal> must_write(const std::optional<Principal>& who,
                                     const KeyRange& range) const;
+  // The keys that a known caller may write, in ascending order. nullopt: all of them.
+  std::optional<std::vector<KeyRange>> writable_ranges(const std::optional<Principal>& who) const;
   // Questions about itself and its own roles are free to everybody who is known.
   std::optional<Refusal> must_ask(const std::optional<Principal>& who,
                                   const AuthRequest& question) const;

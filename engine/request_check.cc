@@ -15,6 +15,7 @@
 #include "datatypes/data_json.h"
 #include "datatypes/element.h"
 #include "datatypes/json_path.h"
+#include "datatypes/script_call.h"
 #include "engine/request_traits.h"
 
 namespace capstan {
@@ -45,6 +46,21 @@ std::size_t bytes_of(const TxnRequest& txn) {
   for (const RequestOp& op : txn.success) sum += of_op(op);
   for (const RequestOp& op : txn.failure) sum += of_op(op);
   return sum;
+}
+
+std::size_t longest_argument(const TxnRequest& txn) {
+  std::size_t longest = 0;
+  const Overloaded measure{
+      [&](const TxnRequest& nested) { longest = std::max(longest, longest_argument(nested)); },
+      [&](const PutRequest& put) { longest = std::max(longest, put.value.size()); },
+      [&](const DataRequest& data) {
+        for (const std::string& arg : data.args) longest = std::max(longest, arg.size());
+      },
+      [](const auto&) {}};
+  for (const auto* branch : {&txn.success, &txn.failure}) {
+    for (const RequestOp& op : *branch) std::visit(measure, op.op);
+  }
+  return longest;
 }
 
 // ---- Shape --------------------------------------------------------------------------------------
@@ -85,7 +101,7 @@ Problem check_json_paths(const DataRequest& r) {
   return std::nullopt;
 }
 
-Problem check(const DataRequest& r) {
+Problem check_data(const DataRequest& r, bool large_members) {
   const DataCommand* command = command_of(r);
   if (command == nullptr)
     return Refusal{Reason::kInvalid, "unknown command or wrong number of arguments"};
@@ -101,6 +117,12 @@ Problem check(const DataRequest& r) {
   }
   // A zero byte of the key takes two in the name of what lies within it.
   if (2 * r.args[1].size() + longest + 8 <= kKeyBytesMax) return std::nullopt;
+  if (large_members && 2 * r.args[1].size() + 8 <= kKeyBytesMax) {
+    if (longest <= kMemberBytesMax) return std::nullopt;
+    return Refusal{Reason::kTooLarge, "the element is " + std::to_string(longest) +
+                                          " bytes; the limit is " +
+                                          std::to_string(kMemberBytesMax)};
+  }
   return Refusal{Reason::kTooLarge,
                  "the element is " + std::to_string(longest) + " bytes and the key is " +
                      std::to_string(r.args[1].size()) + "; the limit is " +
@@ -198,7 +220,7 @@ bool may_fail(const RequestOp& op) {
 
 // Nested transactions have what the outer ones left of the allowance.
 Problem check_txn(const TxnRequest& txn, std::size_t limit, std::size_t ops_max, std::size_t depth,
-                  bool within_order = false) {
+                  bool large_members, bool within_order = false) {
   within_order |= txn.in_order;
   if (depth > kTxnDepthMax) {
     return Refusal{Reason::kTooManyOps,
@@ -222,8 +244,9 @@ Problem check_txn(const TxnRequest& txn, std::size_t limit, std::size_t ops_max,
                                  },
                                  [&](const TxnRequest& r) {
                                    return check_txn(r, limit, ops_max - ops, depth + 1,
-                                                    within_order);
+                                                    large_members, within_order);
                                  },
+                                 [&](const DataRequest& r) { return check_data(r, large_members); },
                                  [](const auto& r) { return check(r); }},
                       op.op);
   };
@@ -302,9 +325,9 @@ Problem collect_writes(const TxnRequest& txn, const std::vector<RequestOp>& ops,
   return std::nullopt;
 }
 
-Problem check_outer_txn(const TxnRequest& txn, const InputLimits& limits) {
+Problem check_outer_txn(const TxnRequest& txn, const InputLimits& limits, bool large_members) {
   const std::size_t limit = txn.in_order ? kTxnOpsMaxInOrder : limits.txn_ops;
-  if (Problem bad = check_txn(txn, limit, limit, 1)) return bad;
+  if (Problem bad = check_txn(txn, limit, limit, 1, large_members)) return bad;
   Writes success, failure;
   if (Problem bad = collect_writes(txn, txn.success, success)) return bad;
   return collect_writes(txn, txn.failure, failure);
@@ -364,7 +387,21 @@ std::optional<Refusal> check_key(ByteView key) {
   return std::nullopt;
 }
 
-std::optional<Refusal> check_command(const DataRequest& command) { return check(command); }
+std::optional<Refusal> check_command(const DataRequest& command) {
+  return check_data(command, false);
+}
+
+std::optional<Refusal> check_script_command(const RequestBody& command,
+                                            const RequestLimits& limits) {
+  if (!limits.version_4) return check_request(command, limits.input);
+  const auto& txn = std::get<TxnRequest>(command);
+  if (const std::size_t bytes = longest_argument(txn); bytes > limits.input.request_bytes) {
+    return Refusal{Reason::kTooLarge, "an argument is " + std::to_string(bytes) +
+                                          " bytes; the limit is " +
+                                          std::to_string(limits.input.request_bytes)};
+  }
+  return check_outer_txn(txn, limits.input, true);
+}
 
 std::optional<Refusal> check_cluster_version(const RequestBody& body, ClusterVersion active) {
   if (active == ClusterVersion::kNewest) return std::nullopt;
@@ -379,7 +416,9 @@ std::optional<Refusal> check_cluster_version(const RequestBody& body, ClusterVer
 std::size_t request_bytes(const RequestBody& body) {
   return std::visit(
       []<class T>(const T& r) -> std::size_t {
-        if constexpr (requires { bytes_of(r); }) {
+        if constexpr (std::same_as<T, TxnRequest>) {
+          return bytes_of(r) + shared_script_bytes(r);
+        } else if constexpr (requires { bytes_of(r); }) {
           return bytes_of(r);
         } else if constexpr (kTraits<T>.scope == traits::kKeys &&
                              kTraits<T>.effect != traits::kReads) {
@@ -390,16 +429,18 @@ std::size_t request_bytes(const RequestBody& body) {
       body);
 }
 
-std::optional<Refusal> check_request(const RequestBody& body, const InputLimits& limits) {
+std::optional<Refusal> check_request(const RequestBody& body, const InputLimits& limits,
+                                     bool large_members) {
   const std::size_t bytes = request_bytes(body);
   if (bytes > limits.request_bytes) {
     return Refusal{Reason::kTooLarge, "the request is " + std::to_string(bytes) +
                                           " bytes; the limit is " +
                                           std::to_string(limits.request_bytes)};
   }
-  return std::visit(Overloaded{[&](const TxnRequest& txn) { return check_outer_txn(txn, limits); },
-                               [](const auto& r) { return check(r); }},
-                    body);
+  return std::visit(
+      Overloaded{[&](const TxnRequest& txn) { return check_outer_txn(txn, limits, large_members); },
+                 [](const auto& r) { return check(r); }},
+      body);
 }
 
 std::optional<Refusal> check_request(const RequestBody& body, InputLimits configured, Mode mode,
@@ -407,7 +448,7 @@ std::optional<Refusal> check_request(const RequestBody& body, InputLimits config
   if (mode == Mode::kAp) {
     configured.request_bytes = std::min(configured.request_bytes, kRequestBytesMax);
   }
-  if (Problem bad = check_request(body, configured)) return bad;
+  if (Problem bad = check_request(body, configured, active >= ClusterVersion::k4)) return bad;
   const bool is_raised = configured.at_least_default() != InputLimits();
   if (is_raised && mode == Mode::kCp && active < ClusterVersion::k2) {
     if (Problem bad = check_request(body)) {

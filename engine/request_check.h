@@ -21,7 +21,8 @@ std::size_t request_bytes(const RequestBody& body);
 
 //   errors  kTooLarge, kKeyMissing, kKeyNotFound (an operation that is none), kValueProvided,
 //           kLeaseProvided, kLeaseTtlTooLarge, kTooManyOps, kDuplicateKey
-std::optional<Refusal> check_request(const RequestBody& body, const InputLimits& limits = {});
+std::optional<Refusal> check_request(const RequestBody& body, const InputLimits& limits = {},
+                                     bool large_members = false);
 // Also applies check_cluster_version(). A size limit above the default applies only to CP keys, and
 // CP keys get raised limits only from cluster version 2.
 std::optional<Refusal> check_request(const RequestBody& body, InputLimits configured, Mode mode,
@@ -30,6 +31,10 @@ std::optional<Refusal> check_request(const RequestBody& body, InputLimits config
 // The parts of check_request() for one key and for one data command.
 std::optional<Refusal> check_key(ByteView key);
 std::optional<Refusal> check_command(const DataRequest& command);
+// For the transaction of one command of a script. It is never sent, so from cluster version 4 the
+// size limit applies to each argument and not to their sum.
+std::optional<Refusal> check_script_command(const RequestBody& command,
+                                            const RequestLimits& limits);
 
 // Refuses a request that older members cannot apply, until its cluster version is active.
 std::optional<Refusal> check_cluster_version(const RequestBody& body, ClusterVersion active);

@@ -63,6 +63,11 @@ std::optional<std::string> ScriptHost::permission_error(const RequestBody& comma
          "for the whole keyspace";
 }
 
+std::string ScriptHost::refuse(Reason reason, const std::string& detail) {
+  if (version_4()) abort(reason, detail + ". Not applied.");
+  return "ERR " + detail;
+}
+
 std::expected<TxnResult, std::string> ScriptHost::call(TxnRequest command) {
   CAPSTAN_ASSERT(!aborted());
   RequestBudget& budget = store_.budget;
@@ -72,13 +77,14 @@ std::expected<TxnResult, std::string> ScriptHost::call(TxnRequest command) {
   if (writes && read_only_) {
     return std::unexpected("ERR Write commands are not allowed from read-only scripts.");
   }
-  if (const auto why = check_request(body, budget.limits().input)) {
-    return std::unexpected("ERR refused: " + why->detail);
+  if (const auto why = check_script_command(body, budget.limits())) {
+    return std::unexpected(refuse(why->reason, "refused: " + why->detail));
   }
   if (auto error = permission_error(body)) return std::unexpected(*std::move(error));
   check_keyspace(body, writes);
   if (aborted()) return std::unexpected("");
   if (const auto why = refuse_type(environment_.rules(), body)) {
+    if (version_4()) abort(why->reason, why->detail);
     return std::unexpected("ERR " + why->detail);
   }
   if (writes && store_.mode == Mode::kAp) {  // the engine keeps the command until the script ends
@@ -91,6 +97,7 @@ std::expected<TxnResult, std::string> ScriptHost::call(TxnRequest command) {
   const std::uint64_t held = budget.held();
   TxnResult result = store_.execute(std::get<TxnRequest>(std::move(body)), writes);
   budget.release_to(held);  // the interpreter counts what the script keeps
+  budget.check_results(result);
   if (aborted()) return std::unexpected("");
   return result;
 }

@@ -6,6 +6,7 @@
 // Invariants:
 // - Every key belongs to the keyspace of the script's first key.
 // - The request's budget is exceeded after abort(), so the engine rolls the whole request back.
+// - From cluster version 4, every limit that Redis lacks aborts.
 // - No command runs once the budget is exceeded.
 #pragma once
 
@@ -38,14 +39,19 @@ class ScriptHost {
   std::optional<std::string> permission_error(const RequestBody& command) const;
   std::optional<std::string> publish_error(ByteView channel) const;
   void forbid_writes() { read_only_ = true; }
-  // `detail` must be a constant.
-  void abort(Reason reason, const char* detail) { store_.budget.abort(reason, detail); }
+  void abort(Reason reason, std::string detail) { store_.budget.abort(reason, std::move(detail)); }
+  // For a refusal that Redis lacks. It aborts, except before cluster version 4, when the script
+  // gets the returned Redis error instead. `detail` has no final period.
+  std::string refuse(Reason reason, const std::string& detail);
   bool aborted() const { return store_.budget.exceeded(); }
   // Lets the engine end its turn after several scripts. The units are those of SlicedTask.
   void report_work(std::size_t units) const;
 
   // The replicated clock stands still without writes, so a read-only script does not use it.
   Micros now() const { return call_.read_only ? call_.received : store_.unix_time; }
+  Mode mode() const { return store_.mode; }
+  RequestBudget& budget() const { return store_.budget; }
+  bool version_4() const { return store_.budget.limits().version_4; }
   std::uint64_t reply_bytes_max() const { return store_.budget.limits().reply_bytes; }
   bool has_written() const { return store_.budget.written() != written_before_; }
 

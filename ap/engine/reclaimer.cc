@@ -195,7 +195,9 @@ bool Reclaimer::may_have_work() const {
 
 bool Reclaimer::is_small(const std::string& key) const {
   std::uint64_t rows = 0;
-  for (const std::string& name : live_collections(table_, key)) rows += tally_of(table_, name);
+  for (const std::string& name : live_collections(table_, key)) {
+    rows += tally_of(table_, name) + large_member_weight(table_, name);
+  }
   return rows * (1 + key.size() / data::kChunkRowBytes) <= data::kInlineRemovalRows;
 }
 

@@ -40,13 +40,6 @@ Executed refused_as_busy() {
                        "retry later."});
 }
 
-bool has_several_commands(const TxnRequest& txn) {
-  return std::ranges::any_of(txn.success, [&](const RequestOp& op) {
-    return std::holds_alternative<TxnRequest>(op.op) ||
-           (txn.success.size() > 1 && std::holds_alternative<DataRequest>(op.op));
-  });
-}
-
 bool is_about_few_rows(const TxnRequest& txn) {
   constexpr std::size_t kFewOperations = 16;
   return txn.success.size() <= kFewOperations &&
@@ -93,7 +86,7 @@ Executed Requests::execute(const RequestBody& body, Plan plan) {
   }
   const ScriptEffects::Scope scope{effects_};
   if (!is_write(body)) {
-    budget_ = RequestBudget(limits_for_read(body, limits_));
+    budget_ = RequestBudget(limits_for_read(body, limits_.at(replica_.cluster_version())));
     budget_.observe(table_);
     Executed done = run(body);
     if (budget_.exceeded()) done = not_executed(budget_.refusal());
@@ -103,13 +96,15 @@ Executed Requests::execute(const RequestBody& body, Plan plan) {
   at_quorum_ = plan.at_quorum;
   if (plan.trial) {
     const auto* txn = std::get_if<TxnRequest>(&body);
-    budget_ = RequestBudget(limits_);
+    budget_ = RequestBudget(limits_.at(replica_.cluster_version()));
     budget_.observe(table_);
     Executed trial;
     replica_.run_trial(budget_, [&] { trial = run(body); });
     if (budget_.exceeded()) return not_executed(budget_.refusal());
     const auto* results = std::get_if<TxnResult>(&trial.reply.body);
     if (txn != nullptr && results != nullptr && has_several_commands(*txn)) {
+      budget_.check_results(*results);
+      if (budget_.exceeded()) return not_executed(budget_.refusal());
       if (std::optional<Refusal> why = mode_refusal(*results)) {
         Executed refusal = not_executed(*std::move(why));
         refusal.wants = std::move(trial.wants);

@@ -168,7 +168,7 @@ Dot LocalWriter::add(const std::string& key, const Amount& by, CounterKind kind)
     return dot;
   }
   if (trial_ != nullptr) {
-    trial_->check_row(key.size(), 0);
+    trial_->check_row(key, 0);
     return trial_store(key, cell);
   }
   const Bucket bucket = bucket_of(key);
@@ -382,7 +382,7 @@ void LocalWriter::run_trial(RequestBudget& budget, const std::function<void()>& 
 Dot LocalWriter::trial_write(const std::string& key, std::optional<std::string> value,
                              bool as_sibling) {
   // A peer rejects an update with a longer key, even a delete.
-  trial_->check_row(key.size(), value ? value->size() : 0);
+  trial_->check_row(key, value ? value->size() : 0);
   Cell cell;
   if (as_sibling) {
     cell.siblings.assign(causal_.next_dot(), std::move(value));

@@ -30,7 +30,7 @@ inline Sequence read_sequence(Reader& in) {
 
 inline std::string read_key(Reader& in) {
   const ByteView key = in.bytes();
-  if (key.empty() || key.size() > kKeyBytesMax) in.reject();
+  if (key.empty() || key.size() > kRowNameBytesMax) in.reject();
   return std::string(key);
 }
 

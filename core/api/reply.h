@@ -150,6 +150,8 @@ struct DataResult {
                                      DataError, std::vector<DataResult>> value;
   // Set for an error that the command would not get in CP mode. It does not leave the node.
   Reason mode_refusal = Reason::kNone;
+  // Set for the error of a limit that Redis lacks. It does not leave the node either.
+  bool over_limit = false;
 };
 struct ResponseOp {
   std::variant<std::monostate, RangeResult, PutResult, DeleteRangeResult, TxnResult, DataResult>

@@ -83,10 +83,16 @@ struct TxnRequest {
   // key may be written again. Else as etcd: everything is decided on the state before.
   bool in_order = false;
 };
+// A Lua script that many calls share.
+struct SharedScript {
+  std::string digest;  // SHA-1, in hexadecimal
+  std::string source;  // empty in a Raft command that names a stored script
+};
 // A command on numbers and collections, as Redis's clients give it: its name in lower case, then
 // its arguments (datatypes/data_command.h). Only within a transaction in order.
 struct DataRequest {
   std::vector<std::string> args;
+  std::shared_ptr<const SharedScript> script = {};  // see datatypes/script_call.h
 };
 struct RequestOp {
   std::variant<std::monostate, RangeRequest, PutRequest, DeleteRangeRequest, TxnRequest,

@@ -169,7 +169,7 @@ class Base {
 const char* current_base_directory();
 
 // Opens or creates base.lmdb in `directory`. Every record carries 4 bytes of XXH3; one that does
-// not match is kCorrupt. Keys may be up to kKeyBytesMax and a little more (suffixes of the
+// not match is kCorrupt. Keys may be up to kRowNameBytesMax and a little more (suffixes of the
 // engines). `map_bytes` limits the file size. The memory map grows on demand up to that limit.
 Result<std::unique_ptr<Base>> open_lmdb_base(const std::string& directory,
                                              std::uint64_t map_bytes = kLmdbMapBytes);

@@ -275,6 +275,7 @@ void Table::scan_live_cells(ByteView from, ByteView to, bool (*is_tombstone)(Byt
 
 void Table::roll_back() {
   begin_change();
+  interim_ranks_.reset();
   has_savepoint_ = false;
   active_->each_erased_since_savepoint(
       [this](const Memtable::Row& row) { erased_in(row.space).exclude(row.key); });
@@ -307,6 +308,7 @@ void Table::thaw_done() {
 
 void Table::reset() {
   begin_change();
+  interim_ranks_.reset();
   if (recent_reads_) recent_reads_->clear();
   key_index_.clear();
   active_ = parts_.take();

@@ -29,6 +29,7 @@
 namespace capstan {
 
 class SlicedTask;     // core/util/sliced_task.h
+class InterimRanks;   // datatypes/interim_ranks.h
 class TableSnapshot;  // core/storage/table_snapshot.h
 
 class Table {
@@ -112,6 +113,8 @@ class Table {
   // A reader cannot write an index, so it leaves the name of the rows that need one.
   void request_index(ByteView name) const;
   std::set<std::string> take_index_requests() { return std::exchange(index_requests_, {}); }
+  // The indexes that readers keep in memory meanwhile. roll_back() and reset() discard them.
+  std::shared_ptr<InterimRanks>& interim_ranks() const { return interim_ranks_; }
 
   // The current rows, without a checkpoint. The snapshot must not outlive the base.
   Result<std::unique_ptr<TableSnapshot>> snapshot();
@@ -149,6 +152,7 @@ class Table {
   mutable RowCache key_index_;  // holds no write that roll_back() could undo
   mutable std::optional<RecentReads> recent_reads_;
   mutable std::set<std::string> index_requests_;
+  mutable std::shared_ptr<InterimRanks> interim_ranks_;
   const SlicedTask* task_ = nullptr;
   std::uint64_t changes_ = 0;
   mutable std::uint64_t work_ = 0;

@@ -4,6 +4,7 @@
 #include <cstddef>
 #include <cstdint>
 
+#include "core/util/cluster_version.h"
 #include "core/util/time.h"
 
 namespace capstan {
@@ -11,6 +12,9 @@ namespace capstan {
 // Requests
 inline constexpr std::size_t kRequestBytesMax = 3 * 512 * 1024;  // 1.5 MiB, as etcd
 inline constexpr std::size_t kKeyBytesMax = 64 * 1024;
+// A hash field, or a member of a set or sorted set, from cluster version 4.
+inline constexpr std::size_t kMemberBytesMax = kRequestBytesMax;
+inline constexpr std::size_t kRowNameBytesMax = kKeyBytesMax + kMemberBytesMax;
 inline constexpr std::size_t kRequestIdBytesMax = 256;  // that a client gave its request
 inline constexpr std::size_t kTxnOpsMax = 128;
 inline constexpr std::size_t kTxnOpsMaxInOrder = 65'536;  // Redis's clients join thousands
@@ -36,7 +40,13 @@ struct RequestLimits {
   std::uint64_t reply_bytes = std::uint64_t{64} << 20;
   std::uint64_t write_bytes = std::uint64_t{64} << 20;
   InputLimits input = {};  // above the default only in a CP command, which carries it
+  // Selects the charges, the fixed limits and the script sandbox of cluster version 4.
+  bool version_4 = false;
   friend bool operator==(const RequestLimits&, const RequestLimits&) = default;
+
+  RequestLimits at(ClusterVersion active) const {
+    return {read_bytes, reply_bytes, write_bytes, input, active >= ClusterVersion::k4};
+  }
 };
 inline constexpr std::uint64_t kRequestLimitMin = std::uint64_t{16} << 20;  // of each option
 

@@ -106,9 +106,13 @@ SlicedTask::~SlicedTask() {
   fiber_.reset();  // it uses job_
 }
 
+void SlicedTask::reserve_stack() {
+  if (fiber_ == nullptr) fiber_ = std::make_unique<Fiber>(*this);
+}
+
 bool SlicedTask::start(Function job) {
   CAPSTAN_ASSERT(!suspended_);
-  if (fiber_ == nullptr) fiber_ = std::make_unique<Fiber>(*this);
+  reserve_stack();
   job_ = std::move(job);
   resumed_ = false;
   return run_slice();

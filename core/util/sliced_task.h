@@ -28,6 +28,8 @@ class SlicedTask {
   SlicedTask(const SlicedTask&) = delete;
   SlicedTask& operator=(const SlicedTask&) = delete;
 
+  // Maps the stack of the jobs now instead of at the first start().
+  void reserve_stack();
   // These run one slice, and return true if the job has ended. A job must not throw or start a job.
   bool start(Function job);
   bool resume();

@@ -103,6 +103,7 @@ Engine::State::State(EngineConfig c, Base& base, Disk& disk, Sender& sender,
   table.cache_key_index(config.key_cache_bytes);
   table.cache_recent_reads();
   table.guard(ctx.task);
+  ctx.task.reserve_stack();
   follow_members();
   if (!raft.has_conflict()) return;
   halted = true;

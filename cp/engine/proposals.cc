@@ -7,6 +7,7 @@
 
 #include "core/util/check.h"
 #include "cp/raft/mutants.h"
+#include "datatypes/script_call.h"
 #include "engine/request_cost.h"
 #include "engine/write_timeout.h"
 
@@ -20,8 +21,8 @@ constexpr std::uint64_t kEntryCostMax = RequestLimits().write_bytes;
 
 }  // namespace
 
-std::optional<Refusal> Proposals::add(const Request& request, const Who& who,
-                                      const Options& options, Answer& answer) {
+std::optional<Refusal> Proposals::add(Request& request, const Who& who, const Options& options,
+                                      Answer& answer) {
   if (writes_.size() >= std::max(kWriteBurst, applied_per_second_)) {
     return safe_to_retry(Reason::kOverloaded, std::to_string(writes_.size()) +
                                                   " writes are pending on " + ctx_.config.name +
@@ -47,20 +48,35 @@ std::optional<Refusal> Proposals::add(const Request& request, const Who& who,
 }
 
 // Draws the next sequence.
-std::optional<Refusal> Proposals::encode(const Request& request, const Who& who, Write& write) {
+std::optional<Refusal> Proposals::encode(Request& request, const Who& who, Write& write) {
   const RequestLimits& configured = ctx_.config.request_limits;
   std::optional<RequestLimits> limits;
-  const bool is_version_2 = ctx_.config.cluster_version() >= ClusterVersion::k2;
+  const ClusterVersion version = ctx_.config.cluster_version();
+  const bool is_version_2 = version >= ClusterVersion::k2;
   const InputLimits input =
       is_version_2 ? ctx_.config.input_limits.at_least_default() : InputLimits();
   if (write.options.has_budget && is_version_2) {
-    limits = request.caller.node_itself ? RequestLimits() : configured;
+    limits = (request.caller.node_itself ? RequestLimits() : configured).at(version);
     // The leader returns pending list elements that another node has accepted.
     limits->input = request.caller.node_itself ? kInputLimitsMax : input;
   }
-  write.command =
-      encode_command({ctx_.actor, {++last_sequence_}}, request.request_id, request.body,
-                     who.value_or(std::nullopt), ctx_.machine.keyspaces().last_epoch(), limits);
+  ++last_sequence_;
+  std::optional<std::vector<KeyRange>> channels;
+  auto* const txn = std::get_if<TxnRequest>(&request.body);
+  if (txn != nullptr && version >= ClusterVersion::k4) {
+    scripts_.abbreviate(*txn, last_sequence_, ctx_.raft.term());
+    if (ctx_.config.users != nullptr && has_script(*txn)) {
+      channels = ctx_.config.users->writable_ranges(who.value_or(std::nullopt));
+    }
+  } else if (txn != nullptr && !embed_scripts(*txn, input.request_bytes)) {
+    return Refusal{Reason::kTooLarge,
+                   "refused: the request is larger than " + std::to_string(input.request_bytes) +
+                       " bytes, because each call counts its script until cluster version 4 is "
+                       "active. Not applied."};
+  }
+  write.command = encode_command({ctx_.actor, {last_sequence_}}, request.request_id, request.body,
+                                 who.value_or(std::nullopt), ctx_.machine.keyspaces().last_epoch(),
+                                 limits, channels);
   // A mode switch carries values that another node has accepted.
   const std::size_t bytes_max = request.caller.node_itself && is_version_2
                                     ? kInputLimitsMax.request_bytes + kEntryBytesMax

@@ -21,6 +21,7 @@
 #include "cp/engine/lease_clock.h"
 #include "cp/engine/quorum_monitor.h"
 #include "cp/engine/reconfiguration.h"
+#include "cp/engine/script_sender.h"
 #include "engine/token.h"
 
 namespace capstan::cp {
@@ -53,8 +54,8 @@ class Proposals {
             Reconfiguration& reconfiguration)
       : ctx_(ctx), quorum_(quorum), leases_(leases), reconfiguration_(reconfiguration) {}
 
-  // Takes `answer` unless it returns a refusal.
-  std::optional<Refusal> add(const Request& request, const Who& who, const Options& options,
+  // Takes `answer` unless it returns a refusal. It rewrites the script calls of `request`.
+  std::optional<Refusal> add(Request& request, const Who& who, const Options& options,
                              Answer& answer);
   std::size_t size() const { return writes_.size(); }
 
@@ -93,7 +94,7 @@ class Proposals {
     Micros sent_at = 0;
     Micros resend_after = 0;
   };
-  std::optional<Refusal> encode(const Request& request, const Who& who, Write& write);
+  std::optional<Refusal> encode(Request& request, const Who& who, Write& write);
   bool needs_wall_time(const ForwardInbox& inbox) const;
   void requeue(Writes::value_type& write);
   Writes::iterator finish(Writes::iterator at, Reply reply);
@@ -105,6 +106,8 @@ class Proposals {
   Reconfiguration& reconfiguration_;
   std::uint64_t last_sequence_ = ctx_.sequence_origin();
   Writes writes_;
+  ScriptSender scripts_{ctx_.machine.scripts(),
+                        [this](std::uint64_t sequence) { return writes_.contains(sequence); }};
   std::vector<std::uint64_t> queue_;  // ascending; may name writes that have been answered
   std::uint64_t last_forward_ = ctx_.message_origin();
   std::map<std::uint64_t, InFlight> forwards_;

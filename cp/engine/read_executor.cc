@@ -124,7 +124,8 @@ std::optional<Refusal> ReadExecutor::query(const Read& read, Reply& out) {
       [&](const TxnRequest& txn) {
         no = machine.read(
             txn, out.body.emplace<TxnResult>(),
-            limits_for_read(read.body, ctx_.config.request_limits),
+            limits_for_read(read.body,
+                            ctx_.config.request_limits.at(ctx_.config.cluster_version())),
             [&](const RequestBody& body) { return access_.denied(read.caller, body); });
       },
       [&](const LeaseTimeToLiveRequest& lease) { out.body = leases_.time_to_live(lease, budget); },

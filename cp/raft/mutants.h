@@ -88,6 +88,7 @@ enum class Mutant {
   kCountIgnoresRevision = 120,       // a page at an old revision reports the current count
   kEvictedRemovalForgotten = 121,    // WATCH misses a removal after many others
   kConversionSkipsRow = 122,         // a step of the element conversion resumes one row too far
+  kScriptNotStored = 123,            // a shared script is lost in a restart or a snapshot
 };
 
 struct Mutants {

@@ -11,6 +11,10 @@
 // - The leader issues kinds 10, 11 and 20 with a zero write ID. An internal command has an empty
 //   user, and a certificate's user has the auth revision 0.
 // - Cluster version 4 adds kind 23, which the leader issues likewise. It has no fields.
+// - It also adds the prefix 24 before the limits, for RequestLimits::version_4. The prefix 25 means
+//   the same, and is followed by the permitted channels as list(b key, b end).
+// - It also adds the operation 26, a call of a shared script (cp/state/script_store.h). That is a
+//   Redis command, b digest and b source. The source is empty if the script is stored.
 // - An auth secret is a libsodium password hash, or the 32-byte token key for action 0 (enable).
 // - A member change (kind 13) is only forwarded to the leader, which appends a configuration
 //   (cp/raft/config.cc) instead. That lists the last 1,000 removals in order.
@@ -25,6 +29,7 @@
 #include "core/util/limits.h"
 #include "cp/state/keyspace_parts.h"
 #include "datatypes/data_command.h"
+#include "datatypes/script_call.h"
 
 namespace capstan::cp {
 namespace {
@@ -36,6 +41,7 @@ constexpr std::uint8_t kFormatsWithEpoch = 2;  // added to one of these: behind 
 // Either may precede the kind. The second is followed by the five limits.
 constexpr std::uint8_t kWithStandardLimits = 21;
 constexpr std::uint8_t kWithOwnLimits = 22;
+constexpr std::uint8_t kWithVersion4 = 24, kWithVersion4AndChannels = 25;
 constexpr RequestLimits kStandardLimits{512 << 20, 64 << 20, 64 << 20};
 
 enum class Kind : std::uint8_t {
@@ -61,6 +67,7 @@ enum class Kind : std::uint8_t {
   kWallTime = 20,
   kLastReserved = kWithOwnLimits,
   kLayoutUpgrade = 23,
+  kSharedScriptCall = 26,
 };
 
 // The stored kind of each type of CommandBody and RequestOp. A type without one does not compile.
@@ -129,6 +136,13 @@ void fields(auto io, Like<DataRequest> auto& data) {
   io.list(data.args, kAsBytes);
   if constexpr (decltype(io)::kReads) io.require(command_of(data) != nullptr);
 }
+
+void fields(auto io, Like<SharedScript> auto& script) {
+  io.bytes(script.digest);
+  io.bytes(script.source);
+}
+
+constexpr auto kAsChannelRange = [](auto io, auto& range) { fields(io, range); };
 
 void fields(auto io, Like<LeaseGrantRequest> auto& grant) {
   io.signed_varint(grant.id);
@@ -232,13 +246,25 @@ void read_body(FieldReader io, Kind kind, std::variant<Types...>& body, std::siz
 }
 
 void operation_fields(FieldWriter io, const RequestOp& op, std::size_t /*depth*/) {
+  if (const auto* call = std::get_if<DataRequest>(&op.op); call != nullptr && call->script) {
+    const Kind kind = Kind::kSharedScriptCall;
+    io.u8(kind);
+    fields(io, *call);
+    return fields(io, *call->script);
+  }
   std::visit([io](const auto& body) { write_body(io, body); }, op.op);
 }
 
 void operation_fields(FieldReader io, RequestOp& op, std::size_t depth) {
   Kind kind = Kind::kEmpty;
   io.u8(kind);
-  read_body(io, kind, op.op, depth);
+  if (kind != Kind::kSharedScriptCall) return read_body(io, kind, op.op, depth);
+  DataRequest& call = op.op.emplace<DataRequest>();
+  SharedScript script;
+  fields(io, call);
+  fields(io, script);
+  io.require(command_of(call) != nullptr && is_script(*command_of(call)));
+  call.script = std::make_shared<const SharedScript>(std::move(script));
 }
 
 template <class T, class... Types>
@@ -265,16 +291,27 @@ void head_fields(auto io, auto& id, auto& request_id, auto& who, auto& knows) {
 
 Kind read_command_head(Reader& in, Command& command) {
   head_fields(Fields(in), command.id, command.request_id, command.who, command.knows);
-  const std::uint8_t kind = in.u8();
+  std::uint8_t kind = in.u8();
+  const bool version_4 = kind == kWithVersion4 || kind == kWithVersion4AndChannels;
+  if (kind == kWithVersion4AndChannels)
+    Fields(in).list(command.channels.emplace(), kAsChannelRange);
+  if (version_4) kind = in.u8();
   if (kind == kWithStandardLimits) command.limits = kStandardLimits;
   if (kind == kWithOwnLimits) {
     command.limits =
         RequestLimits{in.varint(), in.varint(), in.varint(), {in.varint(), in.varint()}};
   }
+  if (version_4 && !command.limits) in.reject();
+  if (command.limits) command.limits->version_4 = version_4;
   return static_cast<Kind>(command.limits ? in.u8() : kind);
 }
 
-void put_limits(std::string& out, const RequestLimits& limits) {
+void put_limits(std::string& out, RequestLimits limits,
+                const std::optional<std::vector<KeyRange>>& channels) {
+  if (std::exchange(limits.version_4, false)) {
+    put_u8(out, channels ? kWithVersion4AndChannels : kWithVersion4);
+    if (channels) Fields(out).list(*channels, kAsChannelRange);
+  }
   if (limits == kStandardLimits) return put_u8(out, kWithStandardLimits);
   put_u8(out, kWithOwnLimits);
   put_varint(out, limits.read_bytes);
@@ -312,12 +349,13 @@ PutView view_of(const PutRequest& put) {
 
 std::string encode_command(const WriteId& id, ByteView request_id, const RequestBody& body,
                            const std::optional<Principal>& who, Epoch knows,
-                           const std::optional<RequestLimits>& limits) {
+                           const std::optional<RequestLimits>& limits,
+                           const std::optional<std::vector<KeyRange>>& channels) {
   std::string out;
   const auto* put = std::get_if<PutRequest>(&body);
   if (put != nullptr) out.reserve(48 + request_id.size() + put->key.size() + put->value.size());
   head_fields(Fields(out), id, request_id, who, knows);
-  if (limits) put_limits(out, *limits);
+  if (limits) put_limits(out, *limits, channels);
   constexpr std::type_identity<CommandBody> kCommands;
   std::visit([&](const auto& request) { write_request(Fields(out), request, kCommands); }, body);
   return out;

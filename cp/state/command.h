@@ -83,6 +83,8 @@ struct Command {
   std::optional<Principal> who = {};
   Epoch knows{1};                            // the latest of a keyspace that its node knew of
   std::optional<RequestLimits> limits = {};  // see cp/state/command_budget.h
+  // The channels to which its scripts may publish, if the log has no users. nullopt: all.
+  std::optional<std::vector<KeyRange>> channels = {};
   CommandBody body;
 };
 
@@ -96,10 +98,11 @@ bool counts_time(const TxnRequest& txn);
 
 // `body` is a write (is_write(); asserted), of a lease's grant with its id and a time
 // to live within the limits. Whether a compaction is physical is no part of it: that concerns only
-// the node that was asked. `limits` requires cluster version 2.
+// the node that was asked. `limits` requires cluster version 2, and `channels` version 4.
 std::string encode_command(const WriteId& id, ByteView request_id, const RequestBody& body,
                            const std::optional<Principal>& who = {}, Epoch knows = {1},
-                           const std::optional<RequestLimits>& limits = {});
+                           const std::optional<RequestLimits>& limits = {},
+                           const std::optional<std::vector<KeyRange>>& channels = {});
 std::string encode_command(const LeaseTime& time);
 std::string encode_command(const WallTime& time);
 std::string encode_command(const LeaseExpiry& expiry);

@@ -100,6 +100,18 @@ bool has_budget(const Command& command) {
          std::holds_alternative<DeleteRangeRequest>(command.body);
 }
 
+// A script asks for its permission to publish with a put of the channel.
+std::optional<Refusal> channel_refusal(const Command& command, const RequestBody& asked) {
+  const auto* put = std::get_if<PutRequest>(&asked);
+  if (put == nullptr || !command.channels) return std::nullopt;
+  const auto after = std::ranges::upper_bound(*command.channels, put->key, {}, &KeyRange::key);
+  if (after != command.channels->begin() && KeyBounds(after[-1]).contains(put->key)) {
+    return std::nullopt;
+  }
+  return Refusal{Reason::kPermissionDenied,
+                 "the user does not have permission to publish to this channel"};
+}
+
 struct Row {
   StateMachine::Position position;
   Mvcc::Facts facts;
@@ -172,6 +184,7 @@ StateMachine::Position StateMachine::load() {
   auth_.load();
   keyspaces_.load();
   outcomes_.load();
+  scripts_.load();
   requests_first_ = row.requests_first;
   requests_next_ = row.requests_next;
   removed_ = row.position.config.removed;
@@ -185,7 +198,7 @@ std::uint64_t StateMachine::fingerprint() const {
       alarms_.digest(),     auth_.digest(),        outcomes_.digest()};
   // Where there are no keyspaces it is what builds before them say.
   return xxh3({reinterpret_cast<const char*>(others.data()), sizeof others}, facts.digest) ^
-         keyspaces_.digest();
+         keyspaces_.digest() ^ scripts_.end();
 }
 
 void StateMachine::apply(const Config& config) {
@@ -218,7 +231,7 @@ Change StateMachine::imported_at(EntryId applied, const Mvcc::Facts& keys,
 }
 
 Applied StateMachine::apply(ByteView bytes, Term term, const Answerer* answerer) {
-  const std::optional<Command> command = decode_command(bytes);
+  std::optional<Command> command = decode_command(bytes);
   if (!command) {
     Applied out;
     out.refusal = Refusal{Reason::kInvalid, "the Raft log entry is not a valid command"};
@@ -228,6 +241,8 @@ Applied StateMachine::apply(ByteView bytes, Term term, const Answerer* answerer)
     out.revision = revision();
     return out;
   }
+  auto* const txn = std::get_if<TxnRequest>(&command->body);
+  const bool has_scripts = txn == nullptr || scripts_.resolve(*txn);
   if (!command->request_id.empty()) {
     if (auto before = recall(*command)) {
       if (!before->refusal) outcomes_.applied(command->id);
@@ -239,6 +254,10 @@ Applied StateMachine::apply(ByteView bytes, Term term, const Answerer* answerer)
   out.id = command->id;
   if (outcomes_.settled(command->id) && !Mutants::on(Mutant::kSettledStillApplied)) {
     out.refusal = settled_refusal();
+  } else if (!has_scripts) {
+    out.refusal =
+        Refusal{Reason::kOverloaded,
+                "refused: the call was logged without its script. Not applied; safe to retry."};
   } else {
     apply_body(*command, term, answerer, out);
   }
@@ -262,11 +281,16 @@ void StateMachine::run_undoable(const Command& command, CommandBudget& budget, A
   if (txn == nullptr) {
     out.body = erase_keys(mvcc_, leases_, std::get<DeleteRangeRequest>(command.body), budget);
   } else {
-    const ScriptEnvironment scripts = script_environment(
-        [&](const RequestBody& body) { return access_refusal(auth_, mvcc_, command.who, body); });
+    const ScriptEnvironment scripts = script_environment([&](const RequestBody& body) {
+      std::optional<Refusal> why = channel_refusal(command, body);
+      return why ? why : access_refusal(auth_, mvcc_, command.who, body);
+    });
     TxnRun run(mvcc_, leases_, *txn, budget, TxnRun::Source::kLog, &scripts);
     if (!command.request_id.empty()) run.report_all_errors();
-    if (!(out.refusal = run.check())) out.body = run.run();
+    if (!(out.refusal = run.check())) {
+      const TxnResult& results = out.body.emplace<TxnResult>(run.run());
+      if (has_several_commands(*txn)) budget.effects().check_results(results);
+    }
   }
   if (budget.effects().exceeded()) {
     out.refusal = budget.effects().refusal();

@@ -20,6 +20,7 @@
 #include "cp/state/lease.h"
 #include "cp/state/mvcc.h"
 #include "cp/state/outcomes.h"
+#include "cp/state/script_store.h"
 #include "engine/script_environment.h"
 
 namespace capstan::cp {
@@ -53,6 +54,7 @@ class StateMachine {
         auth_(table),
         keyspaces_(table, mvcc_, leases_, own),
         outcomes_(table),
+        scripts_(table),
         interpret_(interpret) {
     load();
   }
@@ -128,6 +130,7 @@ class StateMachine {
   const Alarms& alarms() const { return alarms_; }
   const Auth& auth() const { return auth_; }
   const Keyspaces& keyspaces() const { return keyspaces_; }
+  const ScriptStore& scripts() const { return scripts_; }
 
  private:
   void apply_body(const Command& command, Term term, const Answerer* answerer, Applied& out);
@@ -147,6 +150,7 @@ class StateMachine {
   StoredAuth auth_;
   Keyspaces keyspaces_;
   Outcomes outcomes_;
+  ScriptStore scripts_;
   ScriptInterpreter interpret_;
   std::vector<MemberId> removed_;     // of the configuration applied last
   std::uint64_t requests_first_ = 0;  // numbers [first, next) are in the window

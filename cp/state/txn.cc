@@ -336,7 +336,7 @@ DataResult TxnRun::run_script(const DataRequest& script, Micros unix_time) {
 }
 
 DataResult TxnRun::run(const DataRequest& request) {
-  MvccData store(mvcc_, leases_, budget_.effects().limited());
+  MvccData store(mvcc_, leases_, budget_.effects().limited(), budget_.effects().limits().version_4);
   DataResult result;
   const DataCommand& command = *command_of(request);
   if (is_script(command)) {

@@ -260,7 +260,7 @@ Planned plan_keys(const RespArgs& args) {
         SlicedTask::count_work(1 + key.size() / kBytesPerWork);
       }
     }
-    if (glob.exceeded()) return out.error(GlobMatcher::limit_error());
+    if (glob.exceeded()) return out.limit_error(GlobMatcher::limit_error());
     out.array(keys.size());
     for (const std::string* key : keys) out.bulk(*key);
   };

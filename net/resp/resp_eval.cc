@@ -20,7 +20,7 @@ ScriptCache& script_cache(DoorContext& door) {
 
 void RespSession::eval(const RespArgs& args, bool by_digest, Kind kind) {
   ScriptCache& cache = script_cache(context());
-  const std::string* const cached = by_digest ? cache.find(args[1]) : nullptr;
+  const CachedScript cached = by_digest ? cache.find(args[1]) : nullptr;
   std::optional<Refusal> refusal;
   if (cached == nullptr) {
     refusal = context().handler.denied(caller(token_), StatusRequest{.needs_login = true});
@@ -29,7 +29,7 @@ void RespSession::eval(const RespArgs& args, bool by_digest, Kind kind) {
   if (refusal && refusal->reason != Reason::kWitness) return refuse(*std::move(refusal));
   auto call = parse_eval(args, cached, by_digest && !refusal);
   if (!call) return run_local(args, [text = call.error()](RespWriter& out) { out.error(text); });
-  if (!by_digest && !refusal) cache.add(call->source);
+  if (!by_digest && !refusal) call->shared = cache.add(call->source);
   call->read_only = kind == Kind::kRead;
   call->protocol = version_;
   RespPlan plan = plan_script(*call, [this](ByteView channel, ByteView payload) {
@@ -37,8 +37,11 @@ void RespSession::eval(const RespArgs& args, bool by_digest, Kind kind) {
       broker().publish(channel, payload);
   });
   if (!multi_) return run_plan(std::move(plan), kind);
-  if (by_digest) queued_bytes_ += call->source.size();
-  queue(std::move(plan), kind, args);
+  // A transaction counts each script once.
+  RespArgs counted = args;
+  const bool is_new = !call->shared || spoilt_ || queued_scripts_.insert(call->shared.get()).second;
+  counted[1] = is_new ? call->source : ByteView(call->shared->digest);
+  queue(std::move(plan), kind, counted);
 }
 
 void RespSession::script(const RespArgs& args) {
@@ -54,7 +57,7 @@ void RespSession::script(const RespArgs& args) {
   if (is_word(args[1], "load") && args.size() == 3) {
     const auto check = context().options.check_script;
     const auto error = check != nullptr ? check(args[2]) : std::nullopt;
-    error ? out.error(*error) : out.bulk(cache.add(args[2]));
+    error ? out.error(*error) : out.bulk(cache.add(args[2])->digest);
   } else if (is_word(args[1], "exists") && args.size() > 2) {
     out.array(args.size() - 2);
     for (const ByteView each : std::span(args).subspan(2)) out.number(cache.find(each) ? 1 : 0);

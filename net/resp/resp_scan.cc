@@ -75,7 +75,7 @@ std::expected<RespQuestion, std::string> ask_to_scan(const RespArgs& args, char 
                   !std::ranges::equal(*wanted, one.second, {}, lower_letter, lower_letter)) ||
                  !glob.matches(one.first);
         });
-        if (glob.exceeded()) return out.error(GlobMatcher::limit_error());
+        if (glob.exceeded()) return out.limit_error(GlobMatcher::limit_error());
         const bool values = within == 'h' || within == 'z';
         out.array(2);
         out.bulk(std::to_string(next));

@@ -23,7 +23,7 @@ std::string sha1_hex(ByteView bytes) {
   return capstan::hex({reinterpret_cast<const char*>(digest.data()), digest.size()});
 }
 
-std::expected<ScriptCall, std::string> parse_eval(const RespArgs& args, const std::string* cached,
+std::expected<ScriptCall, std::string> parse_eval(const RespArgs& args, const CachedScript& cached,
                                                   bool by_digest) {
   static thread_local Rng seeds{std::uint64_t{std::random_device{}()} << 32 |
                                 std::random_device{}()};
@@ -36,9 +36,10 @@ std::expected<ScriptCall, std::string> parse_eval(const RespArgs& args, const st
   if (by_digest && cached == nullptr) {
     return resp_error("NOSCRIPT No matching script. Please use EVAL.");
   }
-  const ByteView source = by_digest ? *cached : args[1];
+  const ByteView source = by_digest ? cached->source : args[1];
   const auto keys = args.begin() + 3;
   return ScriptCall{.source = source,
+                    .shared = cached,
                     .keys = {keys, keys + *count},
                     .arguments = {keys + *count, args.end()},
                     .seed = seeds.next(),
@@ -61,26 +62,28 @@ RespPlan plan_script(const ScriptCall& call, ScriptPublisher publish) {
   return plan;
 }
 
-std::string ScriptCache::add(ByteView source) {
+CachedScript ScriptCache::add(ByteView source) {
   constexpr std::size_t kEntryBytes = 256;
   std::string digest = sha1_hex(source);
-  if (find(digest) != nullptr) return digest;
-  scripts_.push_front({digest, std::string(source)});
-  by_digest_.emplace(scripts_.front().digest, scripts_.begin());
+  if (CachedScript known = find(digest)) return known;
+  auto script =
+      std::make_shared<const SharedScript>(SharedScript{std::move(digest), std::string(source)});
+  scripts_.push_front(script);
+  by_digest_.emplace(script->digest, scripts_.begin());
   for (bytes_ += kEntryBytes + source.size(); bytes_ > kBytesMax; scripts_.pop_back()) {
-    bytes_ -= kEntryBytes + scripts_.back().source.size();
-    by_digest_.erase(scripts_.back().digest);
+    bytes_ -= kEntryBytes + scripts_.back()->source.size();
+    by_digest_.erase(scripts_.back()->digest);
   }
   CAPSTAN_ASSERT(by_digest_.size() == scripts_.size());
-  return digest;
+  return script;
 }
 
-const std::string* ScriptCache::find(ByteView digest) {
+CachedScript ScriptCache::find(ByteView digest) {
   auto found = by_digest_.find(digest);
   if (found == by_digest_.end()) found = by_digest_.find(ascii_lower(digest));
   if (found == by_digest_.end()) return nullptr;
   scripts_.splice(scripts_.begin(), scripts_, found->second);
-  return &scripts_.front().source;
+  return scripts_.front();
 }
 
 }  // namespace capstan::net

@@ -11,6 +11,7 @@
 #include <functional>
 #include <memory>
 #include <optional>
+#include <set>
 #include <span>
 #include <string>
 #include <utility>
@@ -208,6 +209,7 @@ class RespSession final : public Session,
     queued_bytes_ = queued_standalone_ = transaction_memory_ = 0;
     watched_.clear();
     watched_.shrink_to_fit();
+    queued_scripts_.clear();
   }
 
   const std::int64_t id_;
@@ -247,6 +249,7 @@ class RespSession final : public Session,
   bool queued_writes_ = false;
   std::vector<RespPlan> queued_;
   std::size_t queued_bytes_ = 0;
+  std::set<const SharedScript*> queued_scripts_;  // that queued_bytes_ includes
   std::size_t queued_standalone_ = 0;   // see Slot::standalone
   std::size_t transaction_memory_ = 0;  // of queued_ and watched_
   bool input_ended_ = false;

@@ -72,6 +72,12 @@ class RespWriter {
 
   void simple(ByteView text);  // on one line
   void error(ByteView text);   // begins with a word in capitals; line ends become spaces
+  // The error of a limit that Redis lacks. A script must not continue after it.
+  void limit_error(ByteView text) {
+    error(text);
+    over_limit_ = true;
+  }
+  bool over_limit() const { return over_limit_; }
   void number(std::int64_t value);
   void real(double value);
   void bulk(ByteView bytes);
@@ -89,6 +95,7 @@ class RespWriter {
   void head(char type, std::int64_t count);
   std::string& out_;
   const int version_;
+  bool over_limit_ = false;
 };
 
 // Redis's patterns: * ? [a-c] [^a] and \ before what is meant as it stands.

@@ -6,6 +6,7 @@
 #include <utility>
 #include <vector>
 
+#include "core/util/sliced_task.h"
 #include "net/resp/resp_scripts.h"
 #include "net/script/lua_sandbox.h"
 #include "net/script/lua_source.h"
@@ -14,7 +15,9 @@
 namespace capstan::net::script {
 namespace {
 
-constexpr const char* kCompileError = "ERR Error compiling script (new function): ";
+constexpr const char* kCompileError = "Error compiling script (new function): ";
+constexpr const char* kNoSandbox =
+    "refused: this node has no address space for another script. Not applied; safe to retry.";
 
 // Pushes a field of the table on top, if it has this type.
 bool push_field(lua_State* lua, const char* name, int type) {
@@ -23,6 +26,12 @@ bool push_field(lua_State* lua, const char* name, int type) {
   if (lua_type(lua, -1) == type) return true;
   lua_pop(lua, 1);
   return false;
+}
+
+std::string one_line(ByteView text) {
+  std::string line(text);
+  std::ranges::replace_if(line, [](char c) { return c == '\r' || c == '\n'; }, ' ');
+  return line;
 }
 
 // Converts the script's result by the rules of Redis.
@@ -64,18 +73,41 @@ class ReplyBuilder {
   void write_table(int depth) {
     if (!has_hash_part(lua_, -1)) return write_array(depth);
     if (push_field(lua_, "err", LUA_TSTRING)) return out_.error(lua_tostring(lua_, -1));
-    if (push_field(lua_, "ok", LUA_TSTRING)) {
-      std::string line = lua_tostring(lua_, -1);
-      std::ranges::replace_if(line, [](char c) { return c == '\r' || c == '\n'; }, ' ');
-      return out_.simple(line);
-    }
+    if (push_field(lua_, "ok", LUA_TSTRING)) return out_.simple(one_line(lua_tostring(lua_, -1)));
     if (push_field(lua_, "double", LUA_TNUMBER)) {
       const double value = lua_tonumber(lua_, -1);
       return out_.real(std::isnan(value) ? std::fabs(value) : value);
     }
+    if (LuaSandbox::of(lua_).version_4() && (write_big_number() || write_verbatim())) return;
     if (push_field(lua_, "map", LUA_TTABLE)) return write_pairs(true, depth);
     if (push_field(lua_, "set", LUA_TTABLE)) return write_pairs(false, depth);
     write_array(depth);
+  }
+
+  bool write_big_number() {
+    if (!push_field(lua_, "big_number", LUA_TSTRING)) return false;
+    const std::string digits = one_line(check_text(lua_, -1));
+    out_.version() == 3 ? out_.raw('(' + digits + "\r\n") : out_.bulk(digits);
+    return true;
+  }
+
+  bool write_verbatim() {
+    if (!push_field(lua_, "verbatim_string", LUA_TTABLE)) return false;
+    std::optional<std::string> format;
+    if (push_field(lua_, "format", LUA_TSTRING)) {
+      format = std::string(check_text(lua_, -1).substr(0, 3));
+      format->resize(3, ' ');
+      lua_pop(lua_, 1);
+    }
+    if (!format || !push_field(lua_, "string", LUA_TSTRING)) {
+      lua_pop(lua_, 1);
+      return false;
+    }
+    const std::string text(check_text(lua_, -1));
+    out_.version() == 3
+        ? out_.raw('=' + std::to_string(text.size() + 4) + "\r\n" + *format + ':' + text + "\r\n")
+        : out_.bulk(text);
+    return true;
   }
 
   void write_array(int depth) {
@@ -141,12 +173,32 @@ std::string error_text(lua_State* lua, ByteView source) {
          ", on @user_script:" + std::to_string(LuaSandbox::of(lua).error_line()) + '.';
 }
 
+// A failed compilation is not cached, so it counts by the size of the source.
+DataResult refuse_source(const ScriptCall& call, ScriptHost& host, const CompileError& error) {
+  RequestBudget& budget = host.budget();
+  budget.set_instructions(budget.instructions() + 4 * call.source.size());
+  const std::string detail = kCompileError + error.text;
+  const bool over_limit = error.over_limit || budget.instructions() > budget.instructions_max();
+  SlicedTask::count_work(call.source.size() / 8);
+  return {DataError{over_limit ? host.refuse(Reason::kLimitExceeded, detail) : "ERR " + detail}};
+}
+
 }  // namespace
+
+Status reserve_interpreter() {
+  if (LuaSandbox::reserve()) return {};
+  return fail(ErrorCode::kTemporary,
+              "cannot reserve 256 MiB of address space and 64 MiB of data for Lua scripts. Raise "
+              "ulimit -v and -d, or LimitAS and LimitDATA");
+}
 
 std::optional<std::string> compile_error(ByteView source) {
   if (const auto flags = declares_no_writes(source); !flags) return flags.error();
-  const auto loaded = LuaSandbox::borrow()->load(source);
-  return loaded ? std::nullopt : std::optional(kCompileError + loaded.error());
+  // A compilation is never suspended, so the Raft group does not miss its sandbox.
+  const auto sandbox = LuaSandbox::borrow(LuaSandbox::User::kRaftGroup);
+  if (!sandbox) return std::string("ERR ") + kNoSandbox;
+  const auto loaded = sandbox->load(source, true);
+  return loaded ? std::nullopt : std::optional("ERR " + (kCompileError + loaded.error().text));
 }
 
 DataResult interpret(const ScriptCall& call, ScriptHost& host) {
@@ -155,9 +207,18 @@ DataResult interpret(const ScriptCall& call, ScriptHost& host) {
   const auto no_writes = declares_no_writes(call.source);
   if (!no_writes) return {DataError{no_writes.error()}};
   if (*no_writes) host.forbid_writes();
-  const auto sandbox = LuaSandbox::borrow();
-  const auto loaded = sandbox->load(call.source);
-  if (!loaded) return {DataError{kCompileError + loaded.error()}};
+  const bool is_cp = host.mode() == Mode::kCp;
+  const auto sandbox =
+      LuaSandbox::borrow(is_cp ? LuaSandbox::User::kRaftGroup : LuaSandbox::User::kOther);
+  if (!sandbox) {
+    CAPSTAN_ASSERT(!is_cp);  // see reserve_interpreter()
+    host.abort(Reason::kOverloaded, kNoSandbox);
+    return {};
+  }
+  const auto loaded = sandbox->load(call.source, host.version_4());
+  if (!loaded) return refuse_source(call, host, loaded.error());
+  sandbox->limit_steps(host.budget().instructions(), host.budget().instructions_max());
+  if (host.version_4()) sandbox->charge_later(100 + call.source.size() / 16);  // for the image
   lua_State* const lua = *loaded;
   RedisCalls redis(call, host);
   sandbox->redis = &redis;
@@ -169,8 +230,9 @@ DataResult interpret(const ScriptCall& call, ScriptHost& host) {
   lua_pushlightuserdata(lua, &invocation);
   const bool succeeded = sandbox->protected_call(2, 0);
   host.report_work(sandbox->work_units());
-  if (sandbox->stopped() != nullptr) {
-    host.abort(Reason::kLimitExceeded, sandbox->stopped());
+  host.budget().set_instructions(sandbox->steps());
+  if (sandbox->stopped()) {
+    host.abort(Reason::kLimitExceeded, sandbox->refusal());
     return {};
   }
   std::vector<DataResult> result = redis.take_messages();

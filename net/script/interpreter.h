@@ -1,9 +1,13 @@
 // Runs Redis scripts for the engines (engine/script_host.h). It does no I/O and reads no clock.
 #pragma once
 
+#include "core/util/result.h"
 #include "engine/script_host.h"
 
 namespace capstan::net::script {
+
+// Acquires the memory in which this thread runs logged scripts. Call it before applying a log.
+Status reserve_interpreter();
 
 // The result is a list: the reply in RESP, and then the channel and payload of each message.
 // It is an error only if the script has failed without an effect. As in Redis, the writes before

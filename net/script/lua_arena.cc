@@ -34,13 +34,31 @@ struct alignas(16) LuaArena::Header {
   std::array<void*, size_class(kBytes).index + 1> free = {};
 };
 
-LuaArena::LuaArena() {
-  void* const mapped = mmap(nullptr, kAlignment + kBytes, PROT_NONE, kMapping, -1, 0);
-  CAPSTAN_ASSERT(mapped != MAP_FAILED);
-  const std::size_t skipped = -std::bit_cast<std::uintptr_t>(mapped) % kAlignment;
-  base_ = static_cast<char*>(mapped) + skipped;
-  if (skipped > 0) munmap(mapped, skipped);
-  munmap(base_ + kBytes, kAlignment - skipped);
+// An aligned part of a larger mapping would need 4 GiB of address space. This function instead asks
+// for the aligned addresses around the one that the kernel offers.
+char* LuaArena::map(std::size_t usable_bytes) {
+  constexpr std::uintptr_t kAttempts = 1 << 16;
+  std::uintptr_t origin = 0, hint = 0;
+  for (std::uintptr_t attempt = 0; attempt < kAttempts; ++attempt) {
+    void* const mapped = mmap(std::bit_cast<void*>(hint), kBytes, PROT_NONE, kMapping, -1, 0);
+    if (mapped == MAP_FAILED) break;
+    const auto address = std::bit_cast<std::uintptr_t>(mapped);
+    const bool is_aligned = address % kAlignment == 0;
+    if (is_aligned && mprotect(mapped, usable_bytes, PROT_READ | PROT_WRITE) == 0 &&
+        mprotect(mapped, usable_bytes, PROT_NONE) == 0) {
+      return static_cast<char*>(mapped);
+    }
+    munmap(mapped, kBytes);
+    if (is_aligned) break;
+    if (attempt == 0) origin = address - address % kAlignment;
+    // Some layouts, such as that of Valgrind, have no room below.
+    const std::uintptr_t distance = attempt * kAlignment;
+    hint = distance < origin ? origin - distance : distance + kAlignment;
+  }
+  return nullptr;
+}
+
+LuaArena::LuaArena(char* base) : base_(base) {
   commit(sizeof(Header));
   new (base_) Header();
 }

@@ -18,7 +18,12 @@ class LuaArena {
  public:
   static constexpr std::size_t kBytes = std::size_t{256} << 20;
 
-  LuaArena();
+  // Reserves the address space of an arena, and checks that `usable_bytes` of it can be committed.
+  // Returns null if a limit of the process prevents that.
+  static char* map(std::size_t usable_bytes);
+
+  // Takes over a result of map().
+  explicit LuaArena(char* base);
   ~LuaArena();
   LuaArena(const LuaArena&) = delete;
   LuaArena& operator=(const LuaArena&) = delete;

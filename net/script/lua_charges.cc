@@ -96,12 +96,19 @@ int charged_to_number(const char* text, double* out) {
   return real_to_number(text, out);
 }
 
-// Lua hashes only some bytes of a long string, so similar strings can form a long hash chain. The
-// first word of a string object links that chain, and a new string is its head.
+// Before cluster version 4, similar long strings can form a long hash chain. The first word of a
+// string object links that chain, and a new string is its head.
 void* charged_intern(lua_State* lua, const char* text, std::size_t size) {
   constexpr std::size_t kFullyHashedMax = 31;
-  LuaSandbox* const sandbox = LuaSandbox::running_at(lua);
-  if (sandbox == nullptr) return real_intern(lua, text, size);
+  LuaSandbox* const sandbox = LuaSandbox::owner_of(lua);
+  const bool is_running = sandbox != nullptr && sandbox->redis != nullptr;
+  if (sandbox != nullptr && sandbox->version_4() && size > kFullyHashedMax) {
+    std::uint64_t steps = 0;
+    void* const string = intern_fully_hashed(lua, {text, size}, steps);
+    if (is_running) sandbox->charge_later(steps);
+    return string;
+  }
+  if (!is_running) return real_intern(lua, text, size);
   void* const string = real_intern(lua, text, size);
   if (size <= kFullyHashedMax) {
     sandbox->charge_later(24);  // the text can be a formatted number

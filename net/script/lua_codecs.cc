@@ -6,6 +6,7 @@
 #include <msgpack/pack.hpp>
 #include <msgpack/unpack.hpp>
 #include <string>
+#include <utility>
 
 #include "net/script/lua_sandbox.h"
 
@@ -21,22 +22,50 @@ constexpr int kNestingMax = 1000;
 constexpr const char* kTooMuchData =
     "refused: the script encodes or decodes more than the limit of 2 MiB at once. Not applied.";
 
-// Adds the approximate size of the value on top. Shared tables count each time.
-void measure_json(lua_State* lua, int depth, std::size_t& bytes) {
+// Of the pair on top. cjson converts an index to an int, which then depends on the CPU.
+bool has_huge_index(lua_State* lua) {
+  return lua_type(lua, -2) == LUA_TNUMBER && lua_tonumber(lua, -2) > INT32_MAX;
+}
+
+// Replaces the value on top by a copy in which one huge index of each table is a string. cjson then
+// encodes that table as an object, as it does in Redis.
+void spell_huge_indexes(lua_State* lua) {
+  if (!lua_istable(lua, -1)) return;
+  luaL_checkstack(lua, 6, "nesting");
+  const int original = lua_gettop(lua);
+  lua_newtable(lua);
+  bool is_object = false;
+  for (lua_pushnil(lua); lua_next(lua, original) != 0;) {
+    const bool spells = has_huge_index(lua) && !std::exchange(is_object, true);
+    spell_huge_indexes(lua);
+    lua_pushvalue(lua, -2);
+    if (spells) lua_tostring(lua, -1);
+    lua_insert(lua, -2);
+    lua_rawset(lua, original + 1);
+  }
+  lua_replace(lua, original);
+}
+
+// Adds the approximate size of the value on top. Shared tables count each time. Returns whether
+// some table has a huge index.
+bool measure_json(lua_State* lua, int depth, std::size_t& bytes) {
   const std::size_t text = lua_type(lua, -1) == LUA_TSTRING ? lua_objlen(lua, -1) : 0;
   LuaSandbox::of(lua).charge(32 + text / 4);
   bytes += 4 + text;
   if (bytes > kEncodedBytesMax) LuaSandbox::of(lua).stop(kTooMuchData);
-  if (!lua_istable(lua, -1)) return;
+  if (!lua_istable(lua, -1)) return false;
+  bool found = false;
   if (depth > kNestingMax) luaL_error(lua, "Cannot serialise, excessive nesting (%d)", depth);
   luaL_checkstack(lua, 4, "nesting");
   for (lua_pushnil(lua); lua_next(lua, -2) != 0; lua_pop(lua, 1)) {
     if (lua_type(lua, -2) == LUA_TSTRING) bytes += lua_objlen(lua, -2);
-    if (lua_type(lua, -2) == LUA_TNUMBER && lua_tonumber(lua, -2) > INT32_MAX) {
+    found |= has_huge_index(lua);
+    if (found && !LuaSandbox::of(lua).version_4()) {
       luaL_error(lua, "Cannot serialise table: excessively sparse array");
     }
-    measure_json(lua, depth + 1, bytes);
+    found |= measure_json(lua, depth + 1, bytes);
   }
+  return found;
 }
 
 template <bool kEncodes>
@@ -44,7 +73,7 @@ int call_cjson(lua_State* lua) {
   LuaSandbox& sandbox = LuaSandbox::of(lua);
   luaL_argcheck(lua, lua_gettop(lua) == 1, 1, "expected 1 argument");
   std::size_t bytes = kEncodes ? 0 : check_text(lua, 1).size();
-  if (kEncodes) measure_json(lua, 1, bytes);
+  if (kEncodes && measure_json(lua, 1, bytes)) spell_huge_indexes(lua);
   if (bytes > kEncodedBytesMax) return sandbox.stop(kTooMuchData);
   sandbox.charge(32 + bytes);
   lua_pushvalue(lua, lua_upvalueindex(1));

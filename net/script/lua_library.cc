@@ -25,7 +25,12 @@ std::uint64_t count_between(std::int64_t first, std::int64_t last) {
 int table_length(lua_State* lua) {
   luaL_checktype(lua, 1, LUA_TTABLE);
   // A table with holes can have any length.
-  luaL_argcheck(lua, lua_objlen(lua, 1) < 100'000'000, 1, "table is too long");
+  const bool fits = lua_objlen(lua, 1) < 100'000'000;
+  if (!fits && LuaSandbox::of(lua).version_4()) {
+    LuaSandbox::of(lua).stop(
+        "refused: a table exceeds the length limit of 100000000. Not applied.");
+  }
+  luaL_argcheck(lua, fits, 1, "table is too long");
   return static_cast<int>(lua_objlen(lua, 1));
 }
 
@@ -42,10 +47,11 @@ std::uint64_t shift_cost(lua_State* lua) {
   const int length = table_length(lua);
   if (lua_gettop(lua) < kArgumentsWithPosition) return 0;
   const int position = check_small_integer(lua, 2, length);
-  luaL_argcheck(lua, position >= 0, 2, "position out of bounds");
+  luaL_argcheck(lua, position >= 0 || LuaSandbox::of(lua).version_4(), 2, "position out of bounds");
   lua_pushinteger(lua, position);
   lua_replace(lua, 2);
-  return 2 * count_between(position, length);
+  const bool removes_nothing = kArgumentsWithPosition == 2 && position < 0;
+  return removes_nothing ? 0 : 2 * count_between(position, length);
 }
 
 std::uint64_t select_cost(lua_State* lua) {
@@ -66,6 +72,13 @@ std::uint64_t metatable_cost(lua_State* lua) {
   return 0;
 }
 
+// The time to print or divide a number grows with its exponent.
+std::uint64_t exponent_cost(lua_State* lua, int argument) {
+  const double value = lua_tonumber(lua, argument);
+  if (value == 0 || !std::isfinite(value)) return 0;
+  return static_cast<std::uint64_t>(std::abs(std::ilogb(value)));
+}
+
 std::uint64_t format_cost(lua_State* lua) {
   const ByteView format = check_text(lua, 1);
   std::uint64_t cost = format.size();
@@ -76,6 +89,9 @@ std::uint64_t format_cost(lua_State* lua) {
     if (format[at] == '%') continue;
     if (++argument > lua_gettop(lua)) break;
     cost += 64 + (lua_type(lua, argument) == LUA_TSTRING ? lua_objlen(lua, argument) / 4 : 0);
+    if (LuaSandbox::of(lua).version_4() && ByteView("eEfgG").contains(format[at])) {
+      cost += 64 + 2 * exponent_cost(lua, argument);
+    }
     if (!ByteView("cdiouxX").contains(format[at])) continue;
     const double value = luaL_checknumber(lua, argument);
     const double least = format[at] == 'd' || format[at] == 'i' ? -0x1p63 : 0;
@@ -183,6 +199,41 @@ int each_element(lua_State* lua) {
   return 3;
 }
 
+// The key and the value are on top. Returns whether the function's result ends the loop.
+bool visit_pair(lua_State* lua) {
+  LuaSandbox::of(lua).charge(16);
+  for (const int index : {2, -3, -3}) lua_pushvalue(lua, index);
+  lua_call(lua, 2, 1);
+  return !lua_isnil(lua, -1);
+}
+
+int for_each_pair(lua_State* lua) {
+  luaL_checktype(lua, 1, LUA_TTABLE);
+  luaL_checktype(lua, 2, LUA_TFUNCTION);
+  for (lua_pushnil(lua); lua_next(lua, 1) != 0; lua_pop(lua, 2)) {
+    if (visit_pair(lua)) return 1;
+  }
+  return 0;
+}
+
+int for_each_index(lua_State* lua) {
+  const int length = table_length(lua);
+  luaL_checktype(lua, 2, LUA_TFUNCTION);
+  for (int i = 1; i <= length; ++i, lua_pop(lua, 3)) {
+    lua_pushinteger(lua, i);
+    lua_rawgeti(lua, 1, i);
+    if (visit_pair(lua)) return 1;
+  }
+  return 0;
+}
+
+int divide_counted(lua_State* lua) {
+  const double dividend = luaL_checknumber(lua, 1), divisor = luaL_checknumber(lua, 2);
+  LuaSandbox::of(lua).charge(exponent_cost(lua, 1) + exponent_cost(lua, 2));
+  lua_pushnumber(lua, std::fmod(dividend, divisor));
+  return 1;
+}
+
 // The charge also raises the error of a limit again.
 bool try_call(lua_State* lua, int arguments) {
   LuaSandbox& sandbox = LuaSandbox::of(lua);
@@ -263,6 +314,12 @@ void open_standard_library(lua_State* lua, bool with_math) {
   open_guarded(lua, luaopen_table, kTable);
   lua_pushcfunction(lua, concatenate);
   lua_setfield(lua, 1, "concat");
+  if (!LuaSandbox::of(lua).version_4()) return;
+  static constexpr luaL_Reg kLoops[] = {
+      {"foreach", for_each_pair}, {"foreachi", for_each_index}, {}};
+  static constexpr luaL_Reg kDivisions[] = {{"fmod", divide_counted}, {"mod", divide_counted}, {}};
+  luaL_register(lua, "table", kLoops);
+  if (with_math) luaL_register(lua, "math", kDivisions);
 }
 
 }  // namespace capstan::net::script

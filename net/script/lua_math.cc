@@ -66,16 +66,29 @@ int split_operator(lua_State* lua) {
   return 1;
 }
 
+// POSIX defines this generator as lrand48(). Redis scales it to [0, 1).
+double draw_rand48(std::uint64_t& state) {
+  state = (state * 0x5DEECE66D + 0xB) % (std::uint64_t{1} << 48);
+  return static_cast<double>((state >> 17) % INT32_MAX) / INT32_MAX;
+}
+
 int draw_random(lua_State* lua) {
+  std::optional<std::uint64_t>& seeded = LuaSandbox::of(lua).rand48;
   Rng& random = LuaSandbox::of(lua).random;
   const int count = lua_gettop(lua);
   if (count > 2) return luaL_error(lua, "wrong number of arguments");
   if (count == 0) {
-    lua_pushnumber(lua, static_cast<double>(random.next() >> 11) * 0x1p-53);
+    lua_pushnumber(
+        lua, seeded ? draw_rand48(*seeded) : static_cast<double>(random.next() >> 11) * 0x1p-53);
     return 1;
   }
   const double low = count == 2 ? luaL_checknumber(lua, 1) : 1, high = luaL_checknumber(lua, count);
   luaL_argcheck(lua, low <= high && low >= -0x1p53 && high <= 0x1p53, count, "interval is empty");
+  if (seeded) {
+    const double values = std::trunc(high) - std::trunc(low) + 1;
+    lua_pushnumber(lua, std::floor(draw_rand48(*seeded) * values) + std::trunc(low));
+    return 1;
+  }
   lua_pushinteger(lua,
                   random.between(static_cast<std::int64_t>(low), static_cast<std::int64_t>(high)));
   return 1;
@@ -83,6 +96,10 @@ int draw_random(lua_State* lua) {
 
 int seed_random(lua_State* lua) {
   const double seed = luaL_checknumber(lua, 1);
+  if (LuaSandbox::of(lua).version_4()) {
+    const std::int64_t whole = std::abs(seed) < 0x1p63 ? static_cast<std::int64_t>(seed) : 0;
+    LuaSandbox::of(lua).rand48 = std::uint64_t{static_cast<std::uint32_t>(whole)} << 16 | 0x330E;
+  }
   LuaSandbox::of(lua).random = Rng(std::isnan(seed) ? 0 : std::bit_cast<std::uint64_t>(seed));
   return 0;
 }

@@ -43,11 +43,22 @@ class Pattern {
   Pattern(lua_State* lua, ByteView subject, ByteView pattern, bool may_anchor = true)
       : lua_(lua), sandbox_(LuaSandbox::of(lua)), subject_(subject) {
     constexpr std::size_t kBytesMax = 4096;
+    if (pattern.size() > kBytesMax && sandbox_.version_4()) {
+      sandbox_.stop(
+          "refused: a pattern of the script exceeds the limit of 4096 bytes. Not applied.");
+    }
     if (pattern.size() > kBytesMax) luaL_error(lua_, "pattern is longer than 4096 bytes");
     sandbox_.charge(16 + 8 * pattern.size());
     anchored_ = may_anchor && pattern.starts_with('^');
-    for (rest_ = pattern.substr(anchored_ ? 1 : 0); !rest_.empty();) items_.push_back(parse_item());
-    if (!open_.empty()) luaL_error(lua_, "unfinished capture");
+    rest_ = pattern.substr(anchored_ ? 1 : 0);
+    try {
+      while (!rest_.empty()) items_.push_back(parse_item());
+      if (!open_.empty()) throw Malformed{"unfinished capture"};
+    } catch (const Malformed& error) {
+      malformed_ = error;
+    }
+    if (malformed_ && !sandbox_.version_4()) raise_malformed();
+    if (malformed_) sandbox_.charge(1000);
   }
 
   bool anchored() const { return anchored_; }
@@ -90,8 +101,15 @@ class Pattern {
     std::size_t open, close = 0;  // items
   };
 
+  // As in Lua, the error is raised only if the items before it match.
+  struct Malformed {
+    const char *format, *argument = "";
+  };
+
+  void raise_malformed() const { luaL_error(lua_, malformed_->format, malformed_->argument); }
+
   ByteView take(std::size_t count, const char* missing) {
-    if (rest_.size() < count) luaL_error(lua_, "malformed pattern (%s)", missing);
+    if (rest_.size() < count) throw Malformed{"malformed pattern (%s)", missing};
     const ByteView taken = rest_.substr(0, count);
     rest_.remove_prefix(count);
     return taken;
@@ -116,13 +134,13 @@ class Pattern {
 
   Item parse_item() {
     if (skip("(")) {
-      if (captures_.size() == LUA_MAXCAPTURES) luaL_error(lua_, "too many captures");
+      if (captures_.size() == LUA_MAXCAPTURES) throw Malformed{"too many captures"};
       open_.push_back(captures_.size());
       captures_.push_back({items_.size()});
       return {Kind::kMark};
     }
     if (skip(")")) {
-      if (open_.empty()) luaL_error(lua_, "invalid pattern capture");
+      if (open_.empty()) throw Malformed{"invalid pattern capture"};
       captures_[open_.back()].close = items_.size();
       open_.pop_back();
       return {Kind::kMark};
@@ -130,7 +148,7 @@ class Pattern {
     if (rest_.size() == 1 && skip("$")) return {Kind::kEnd};
     if (skip("%b")) return {Kind::kBalanced, {}, take(2, "missing arguments to '%b'")};
     if (skip("%f")) {
-      if (!skip("[")) luaL_error(lua_, "missing '[' after '%%f' in pattern");
+      if (!skip("[")) throw Malformed{"missing '[' after '%%f' in pattern"};
       return {Kind::kFrontier, parse_set()};
     }
     Item item{Kind::kBytes};
@@ -150,7 +168,7 @@ class Pattern {
   Item repeated_capture(ByteView digit) const {
     const std::size_t index = byte_of(digit[0]) - '1';
     if (index >= captures_.size() || captures_[index].close == 0) {
-      luaL_error(lua_, "invalid capture index");
+      throw Malformed{"invalid capture index"};
     }
     return {Kind::kRepeatedCapture, {}, digit};
   }
@@ -222,6 +240,7 @@ class Pattern {
       if (!matches) return false;
       end_ = items_[i].at + items_[i].length;
     }
+    if (malformed_) raise_malformed();
     return true;
   }
 
@@ -229,6 +248,7 @@ class Pattern {
   LuaSandbox& sandbox_;
   ByteView subject_, rest_;
   bool anchored_ = false;
+  std::optional<Malformed> malformed_;
   std::vector<Item> items_;
   std::vector<Capture> captures_;
   std::vector<std::size_t> open_;
@@ -356,6 +376,9 @@ void open_patterns(lua_State* lua) {
   static constexpr luaL_Reg kFunctions[] = {
       {"find", find_text}, {"gmatch", each_match}, {"gsub", substitute}, {"match", match_text}, {}};
   luaL_register(lua, "string", kFunctions);
+  if (!LuaSandbox::of(lua).version_4()) return;
+  lua_pushcfunction(lua, each_match);
+  lua_setfield(lua, -2, "gfind");
 }
 
 }  // namespace capstan::net::script

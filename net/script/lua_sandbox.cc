@@ -12,13 +12,13 @@
 namespace capstan::net::script {
 namespace {
 
-constexpr std::uint64_t kStepsMax = 100'000'000, kStepsPerUnit = 32, kHookInterval = 1000;
+constexpr std::uint64_t kStepsPerUnit = 32, kHookInterval = 1000;
 constexpr std::size_t kMemoryMax = std::size_t{64} << 20, kCacheBytesMax = std::size_t{16} << 20;
 constexpr std::size_t kKiB = 1024;
-constexpr const char* kTooLong =
-    "refused: the script exceeds the limit of 100000000 instructions. Not applied. Library calls "
-    "and string operations count by their work, and each instruction counts once more per MiB of "
-    "the largest table or string.";
+constexpr char kTooLong[] =
+    " instructions. Not applied. The scripts of a transaction share the limit, which grows with "
+    "--max-read-bytes. Library calls and string operations count by their work, and each "
+    "instruction counts once more per MiB of the largest table or string.";
 constexpr const char* kTooLarge =
     "refused: the script exceeds the memory limit of 64 MiB. Not applied.";
 constexpr const char* kTooDeep = "refused: the script exceeds the call depth limit. Not applied.";
@@ -28,6 +28,15 @@ constinit thread_local LuaSandbox* first_borrowed = nullptr;
 std::vector<std::unique_ptr<LuaSandbox>>& idle_sandboxes() {
   thread_local std::vector<std::unique_ptr<LuaSandbox>> idle;
   return idle;
+}
+
+struct ReservedSandbox {
+  bool exists = false;
+  std::unique_ptr<LuaSandbox> idle;
+};
+ReservedSandbox& reserved_sandbox() {
+  thread_local ReservedSandbox reserved;
+  return reserved;
 }
 
 int refuse_global(lua_State* lua) {
@@ -51,6 +60,7 @@ int open_libraries(lua_State* lua) {
     if (kHasMathAndCodecs || (open != open_math && open != open_codecs)) open(lua);
     lua_settop(lua, 0);
   }
+  if (kHasMathAndCodecs && LuaSandbox::of(lua).version_4()) open_struct(lua);
   for (const char* name : {"KEYS", "ARGV"}) {
     lua_newtable(lua);
     lua_setglobal(lua, name);
@@ -71,27 +81,34 @@ int open_libraries(lua_State* lua) {
 
 }  // namespace
 
-LuaSandbox::LuaSandbox() {
+LuaSandbox::LuaSandbox(char* memory) : arena_(memory) {
   lua_State* const lua = lua_newstate(allocate, this);  // allocate() reads lua_ meanwhile
   lua_ = lua;
-  const auto image_with = [this, blank = arena_.image()](lua_CFunction open) {
-    arena_.restore(blank);
-    const int status = lua_cpcall(lua_, open, nullptr);
-    CAPSTAN_ASSERT(status == 0);
-    lua_gc(lua_, LUA_GCCOLLECT, 0);
-    return arena_.image();
-  };
-  full_image_ = image_with(open_libraries<true>);
-  small_image_ = image_with(open_libraries<false>);
+  blank_image_ = arena_.image();
 }
 
-std::unique_ptr<LuaSandbox, LuaSandbox::Return> LuaSandbox::borrow() {
-  auto& idle = idle_sandboxes();
-  std::unique_ptr<LuaSandbox, Return> sandbox(idle.empty() ? new LuaSandbox()
-                                                           : idle.back().release());
-  if (!idle.empty()) idle.pop_back();
-  sandbox->next_borrowed_ = std::exchange(first_borrowed, sandbox.get());
-  return sandbox;
+std::unique_ptr<LuaSandbox> LuaSandbox::create() {
+  char* const memory = LuaArena::map(kMemoryMax);
+  return std::unique_ptr<LuaSandbox>(memory != nullptr ? new LuaSandbox(memory) : nullptr);
+}
+
+bool LuaSandbox::reserve() {
+  ReservedSandbox& reserved = reserved_sandbox();
+  if (!reserved.exists) reserved.idle = create();
+  if (reserved.idle) reserved.exists = reserved.idle->is_reserved_ = true;
+  return reserved.exists;
+}
+
+std::unique_ptr<LuaSandbox, LuaSandbox::Return> LuaSandbox::borrow(User user) {
+  std::unique_ptr<LuaSandbox> sandbox;
+  if (user == User::kRaftGroup) sandbox = std::move(reserved_sandbox().idle);
+  if (auto& idle = idle_sandboxes(); !sandbox && !idle.empty()) {
+    sandbox = std::move(idle.back());
+    idle.pop_back();
+  }
+  if (!sandbox) sandbox = create();
+  if (sandbox) sandbox->next_borrowed_ = std::exchange(first_borrowed, sandbox.get());
+  return std::unique_ptr<LuaSandbox, Return>(sandbox.release());
 }
 
 void LuaSandbox::Return::operator()(LuaSandbox* sandbox) const {
@@ -102,7 +119,11 @@ void LuaSandbox::Return::operator()(LuaSandbox* sandbox) const {
   *link = sandbox->next_borrowed_;
   owned->redis = nullptr;
   owned->arena_.release();
-  if (idle_sandboxes().size() < kIdleMax) idle_sandboxes().push_back(std::move(owned));
+  if (owned->is_reserved_) {
+    reserved_sandbox().idle = std::move(owned);
+  } else if (idle_sandboxes().size() < kIdleMax) {
+    idle_sandboxes().push_back(std::move(owned));
+  }
 }
 
 LuaSandbox& LuaSandbox::of(lua_State* lua) {
@@ -111,23 +132,41 @@ LuaSandbox& LuaSandbox::of(lua_State* lua) {
   return *static_cast<LuaSandbox*>(self);
 }
 
-LuaSandbox* LuaSandbox::running_at(const void* address) {
+LuaSandbox* LuaSandbox::owner_of(const void* address) {
   for (LuaSandbox* each = first_borrowed; each != nullptr; each = each->next_borrowed_) {
-    if (each->redis != nullptr && each->arena_.contains(address)) return each;
+    if (each->arena_.contains(address)) return each;
   }
   return nullptr;
 }
 
+LuaSandbox* LuaSandbox::running_at(const void* address) {
+  LuaSandbox* const owner = owner_of(address);
+  return owner != nullptr && owner->redis != nullptr ? owner : nullptr;
+}
+
 // ---- Loading ------------------------------------------------------------------------------------
 
-std::expected<LuaSandbox::Compiled, std::string> LuaSandbox::compile(ByteView source) {
+const std::string& LuaSandbox::library_image(bool with_math_and_codecs) {
+  std::string& image = library_images_[(version_4_ ? 2U : 0U) + (with_math_and_codecs ? 1U : 0U)];
+  if (!image.empty()) return image;
+  arena_.restore(blank_image_);
+  run_ = {};
+  const int status = lua_cpcall(
+      lua_, with_math_and_codecs ? open_libraries<true> : open_libraries<false>, nullptr);
+  CAPSTAN_ASSERT(status == 0);
+  lua_gc(lua_, LUA_GCCOLLECT, 0);
+  return image = arena_.image();
+}
+
+std::expected<LuaSandbox::Compiled, CompileError> LuaSandbox::compile(ByteView source) {
   const auto text = prepare_source(source);
   if (!text) return std::unexpected(text.error());
-  arena_.restore(may_use_math_or_codecs(source) ? full_image_ : small_image_);
+  arena_.restore(
+      library_image(may_use_math_or_codecs(source) || (version_4_ && source.contains("struct"))));
   run_ = {};
   lua_gc(lua_, LUA_GCSTOP, 0);  // the parser of Lua 5.1.5 does not protect the chunk's name
   if (luaL_loadbuffer(lua_, text->data(), text->size(), "@user_script") != 0) {
-    return std::unexpected(lua_tostring(lua_, -1));
+    return std::unexpected(CompileError{lua_tostring(lua_, -1), stopped()});
   }
   // The first collection is late, so a short script needs none.
   run_.overdraft = true;
@@ -135,13 +174,17 @@ std::expected<LuaSandbox::Compiled, std::string> LuaSandbox::compile(ByteView so
   lua_gc(lua_, LUA_GCCOLLECT, 0);
   lua_gc(lua_, LUA_GCSETPAUSE, pause);
   set_hook();
-  return Compiled{std::string(source), arena_.image(), {.largest_block = run_.largest_block}};
+  return Compiled{
+      std::string(source), arena_.image(), version_4_, {.largest_block = run_.largest_block}};
 }
 
-std::expected<lua_State*, std::string> LuaSandbox::load(ByteView source) {
+std::expected<lua_State*, CompileError> LuaSandbox::load(ByteView source, bool version_4) {
+  version_4_ = version_4;
+  rand48.reset();
   const std::uint64_t hash = xxh3(source);
   auto cached = cache_.find(hash);
-  if (cached == cache_.end() || cached->second.source != source) {
+  if (cached == cache_.end() || cached->second.source != source ||
+      cached->second.version_4 != version_4) {
     auto compiled = compile(source);
     if (!compiled) return std::unexpected(std::move(compiled.error()));
     if (cached_bytes_ > kCacheBytesMax) {
@@ -192,6 +235,12 @@ int LuaSandbox::stop(const char* refusal) {
   return lua_error(lua_);
 }
 
+std::string LuaSandbox::refusal() const {
+  CAPSTAN_ASSERT(stopped());
+  if (run_.stopped != kTooLong) return run_.stopped;
+  return "refused: the script exceeds the limit of " + std::to_string(run_.steps_max) + kTooLong;
+}
+
 // ---- Limits -------------------------------------------------------------------------------------
 
 void* LuaSandbox::allocate(void* self, void* block, std::size_t before, std::size_t after) {
@@ -234,15 +283,20 @@ void LuaSandbox::count_instructions(lua_State* lua, lua_Debug* /*frame*/) {
   sandbox.charge(count * (1 + run.largest_block / (1024 * kKiB)));
 }
 
+void LuaSandbox::limit_steps(std::uint64_t used, std::uint64_t most) {
+  run_.steps = used;
+  run_.steps_max = most;
+}
+
 void LuaSandbox::charge(std::uint64_t steps) {
   charge_later(steps);
   if (run_.stopped != nullptr) stop(kTooLong);
 }
 
 void LuaSandbox::charge_later(std::uint64_t steps) {
-  steps = std::min(steps, kStepsMax + 1);
+  steps = std::min(steps, run_.steps_max + 1);
   run_.steps += steps;
-  if (run_.steps > kStepsMax && run_.stopped == nullptr) {
+  if (run_.steps > run_.steps_max && run_.stopped == nullptr) {
     run_.stopped = kTooLong;
     set_hook();
   }

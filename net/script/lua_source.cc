@@ -39,9 +39,11 @@ std::size_t token_length(ByteView text) {
 
 }  // namespace
 
-std::expected<std::string, std::string> prepare_source(ByteView source) {
-  if (source.size() > kSourceBytesMax) return std::unexpected("the script is larger than 1 MiB");
-  if (source.starts_with('\x1b')) return std::unexpected("bytecode is not accepted");
+std::expected<std::string, CompileError> prepare_source(ByteView source) {
+  if (source.size() > kSourceBytesMax) {
+    return std::unexpected(CompileError{"the script is larger than 1 MiB", true});
+  }
+  if (source.starts_with('\x1b')) return std::unexpected(CompileError{"bytecode is not accepted"});
   if (source.starts_with("#!")) source.remove_prefix(std::min(source.find('\n'), source.size()));
   std::string out;
   int jumps = 0;
@@ -53,8 +55,9 @@ std::expected<std::string, std::string> prepare_source(ByteView source) {
     if (token == "and" || token == "or" || token == "elseif" || token == "break") ++jumps;
   }
   if (jumps <= kJumpsMax) return out;
-  return std::unexpected("the script uses and, or, elseif and break more than " +
-                         std::to_string(kJumpsMax) + " times");
+  return std::unexpected(CompileError{
+      "the script uses and, or, elseif and break more than " + std::to_string(kJumpsMax) + " times",
+      true});
 }
 
 std::expected<bool, std::string> declares_no_writes(ByteView source) {

@@ -11,8 +11,13 @@
 
 namespace capstan::net::script {
 
+struct CompileError {
+  std::string text;
+  bool over_limit = false;  // Redis lacks the limit
+};
+
 // Fails for bytecode, and for a text whose compilation could take long.
-std::expected<std::string, std::string> prepare_source(ByteView source);
+std::expected<std::string, CompileError> prepare_source(ByteView source);
 
 // Whether the first line is `#!lua flags=...` with no-writes. The error is a Redis error.
 std::expected<bool, std::string> declares_no_writes(ByteView source);

@@ -1,5 +1,6 @@
 #include "net/script/redis_calls.h"
 
+#include <algorithm>
 #include <variant>
 
 #include "net/resp/resp_channels.h"
@@ -20,12 +21,36 @@ std::optional<std::string> blocking_error(const RespCommand& command, const Resp
   return "ERR " + std::string(args[0]) + " command is not allowed with BLOCK option from scripts";
 }
 
+// The fields of INFO that are equal on all members.
+std::string constant_info(const RespArgs& args) {
+  constexpr std::pair<ByteView, ByteView> kSections[] = {
+      {"server", "# Server\r\nredis_version:7.0.15\r\nredis_mode:standalone\r\n"},
+      {"memory", "# Memory\r\nmaxmemory:0\r\nmaxmemory_policy:noeviction\r\n"},
+      {"persistence", "# Persistence\r\nloading:0\r\naof_enabled:1\r\n"},
+      {"replication", "# Replication\r\nrole:master\r\nconnected_slaves:0\r\n"},
+      {"cluster", "# Cluster\r\ncluster_enabled:0\r\n"}};
+  const auto asks_for = [&](ByteView name) {
+    return std::ranges::any_of(args, [&](ByteView word) { return is_word(word, name); });
+  };
+  const bool all =
+      args.size() == 1 || asks_for("all") || asks_for("default") || asks_for("everything");
+  std::string text;
+  for (const auto& [name, fields] : kSections) {
+    if (all || asks_for(name)) text.append(text.empty() ? "" : "\r\n").append(fields);
+  }
+  return text;
+}
+
 }  // namespace
 
 ByteView RedisCalls::run(const RespArgs& args) {
   reply_.clear();
   RespWriter out(reply_, protocol);
   dispatch(args, out);
+  if (out.over_limit()) {
+    const std::size_t begin = reply_.find(' ') + 1;
+    host_.refuse(Reason::kLimitExceeded, reply_.substr(begin, reply_.find('\r') - begin));
+  }
   return reply_;
 }
 
@@ -55,6 +80,8 @@ void RedisCalls::dispatch(const RespArgs& args, RespWriter& out) {
   if (name == "ping" && args.size() == 1) return out.simple("PONG");
   if (name == "ping" || name == "echo") return out.bulk(args[1]);
   if (name == "select" && args[1] == "0") return out.simple("OK");
+  if (name == "dbsize" && host_.version_4()) return count_keys(out);
+  if (name == "info" && host_.version_4()) return out.bulk(constant_info(args));
   if (name != "time") return out.error(kNotAllowed);
   out.array(2);
   out.bulk(std::to_string(host_.now() / kSecond));
@@ -83,13 +110,22 @@ void RedisCalls::scan(const RespArgs& args, char type, RespWriter& out) {
   question->say(out, reply);
 }
 
+// A node's key count includes other groups, so members could disagree on it.
+void RedisCalls::count_keys(RespWriter& out) {
+  std::string keys;
+  RespWriter listing(keys, protocol);
+  dispatch({"keys", "*"}, listing);
+  if (keys.starts_with('*')) keys.front() = ':';
+  out.raw(ByteView(keys).substr(0, keys.find('\n') + 1));
+}
+
 // The number of receivers differs between members, so the script gets 0.
 void RedisCalls::publish(const RespArgs& args, RespWriter& out) {
   constexpr std::size_t kBytesMax = std::size_t{1} << 20;
   const ByteView channel = args[1], payload = args[2];
   if (channel.size() > kChannelNameBytesMax || is_notification_channel(channel) ||
       is_sentinel_channel(channel)) {
-    return out.error("ERR refused: the channel name is reserved or too long");
+    return out.limit_error("ERR refused: the channel name is reserved or too long");
   }
   if (const auto error = host_.publish_error(channel)) return out.error(*error);
   message_bytes_ += kRowCost + channel.size() + payload.size();

@@ -36,6 +36,7 @@ class RedisCalls {
   void dispatch(const RespArgs& args, RespWriter& out);
   void run_plan(const RespCommand& command, const RespArgs& args, RespWriter& out);
   void scan(const RespArgs& args, char type, RespWriter& out);
+  void count_keys(RespWriter& out);
   void publish(const RespArgs& args, RespWriter& out);
 
   ScriptHost& host_;

@@ -57,8 +57,8 @@ void push_reply(lua_State* lua, ByteView& rest) {
 
 // Stops at the first argument that is neither a string nor a number.
 RespArgs command_arguments(lua_State* lua) {
-  constexpr std::size_t kArgumentBytesMax = std::size_t{16} << 20;
   LuaSandbox& sandbox = LuaSandbox::of(lua);
+  const std::size_t bytes_max = std::size_t{sandbox.version_4() ? 64U : 16U} << 20;
   RespArgs args;
   args.reserve(static_cast<std::size_t>(lua_gettop(lua)));
   std::size_t bytes = 0;
@@ -70,7 +70,7 @@ RespArgs command_arguments(lua_State* lua) {
     bytes += args.emplace_back(check_text(lua, i)).size();
   }
   sandbox.charge(100 + 8 * args.size() + bytes / 16);
-  if (bytes > kArgumentBytesMax) {
+  if (bytes > bytes_max) {
     sandbox.stop("refused: a command of the script exceeds the size limit. Not applied.");
   }
   return args;

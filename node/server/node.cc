@@ -129,6 +129,8 @@ Node::~Node() = default;
 
 Result<std::unique_ptr<Node>> Node::start(net::Loop& loop, StartPlan plan) {
   raise_descriptor_limit();
+  if (Status ready = net::script::reserve_interpreter(); !ready)
+    return std::unexpected(ready.error());
   auto parts = std::make_unique<Parts>(loop, std::move(plan));
   Result<std::unique_ptr<Store>> store = parts->open_data();
   if (!store) return std::unexpected(store.error());

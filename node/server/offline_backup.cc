@@ -161,6 +161,7 @@ Status OfflineBackup::add_cp_store() {
   if (!data) return std::unexpected(data.error());
   if (*data == nullptr) return absent();
   Table table(*(*data)->base, exit_on_read_error(directory(kRaftGroup)));
+  if (Status ready = net::script::reserve_interpreter(); !ready) return ready;
   cp::StateMachine machine(table, identity_.mode, net::script::interpret);
   cp::StateMachine::Position position = machine.load();
   const cp::Replayed log = cp::replay(recovered_from(**data), position.applied, position.config);

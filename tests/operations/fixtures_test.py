@@ -168,5 +168,17 @@ def expiry_rows_keep_their_meaning(cluster, how):
     check_whole_and_writable(cluster, model)
 
 
+@cluster_case(on="cp", size=1, start=False)
+def logged_scripts_replay_with_their_old_results(cluster):
+    node, = cluster.nodes
+    unpack(V0_3, "scripts", cluster)
+    results = json.loads((cluster.directory / "manifest.json").read_text())["results"]
+    assert b"results" not in (node.data / "base.lmdb").read_bytes()
+    for _ in range(2):  # the second start is at the newest cluster version
+        cluster.crash_and_restart()
+        wait_for_newest_version(cluster)
+        assert_equal(node.redis("LRANGE", "results", 0, -1), results)
+
+
 if __name__ == "__main__":
     main()

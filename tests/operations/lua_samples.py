@@ -57,6 +57,23 @@ return {(pcall(cmsgpack.unpack, '\147\1')), (pcall(cmsgpack.unpack, '\193'))}
     "#!lua flags=no-writes\nreturn redis.call('del', 'k')", "#!lua\n\nerror('x')", "#!js\n",
     "#!lua flags=other\n"]
 
+# The same, but the replies were different before cluster version 4.
+CORRECTED = r"""
+return {cjson.encode({[1700000000000]='a'}), cjson.encode({1, {a={[2^40]={2, 3}}}})}
+return {{big_number='123'}, {verbatim_string={format='md', string='a'}}, {verbatim_string={}}}
+local s = '' table.foreachi({4, 5}, function(i, v) s = s .. i .. v end) return s
+return {table.foreach({a=1}, function(k, v) return k .. v end), ('a b'):gfind('%w')()}
+local t = {1} table.insert(t, -1, 7) return {select('#', table.remove({}, -1)), t[-1], t[2]}
+return {type(('abc'):find('50%')), type(('a'):find('x[')), type(('a'):match('x('))}
+return {(pcall(string.find, '50%', '50%')), (pcall(string.find, 'x', 'x('))}
+math.randomseed(42) return {math.random(1000), math.random(-5, 5), tostring(math.random())}
+math.randomseed(-1700000000000) return math.random(1e9)
+local t = {} for i = 1, 9 do t[redis.sha1hex(i)] = i end return cjson.encode(t)
+return {struct.pack('>Bi3c0s', 2, -2, 'ab', 'c'), struct.unpack('Bc0s', '?\2abc\0', 2)}
+return {(pcall(struct.unpack, 'i', 'a')), (pcall(struct.size, 's')), (pcall(struct.pack, 'q'))}
+return {redis.call('dbsize'), redis.call('info'):match('redis_mode:%a+')}
+""".strip().splitlines()
+
 # The limit that each script exceeds.
 EXCESSIVE = [line.split(": ", 1) for line in r"""
 instructions: while true do pcall(function() while true do end end) end
@@ -68,6 +85,8 @@ instructions: local a = ('0'):rep(4e6) while a + 0 == 0 do end
 instructions: local a = ('x'):rep(4e6) while a .. 'y' do end
 instructions: local t = {} for i = 1, 1e6 do t[i] = i end while true do t[next(t)] = nil end
 instructions: local function f(...) while type(...) do end end f(('x'):rep(7000):byte(1, -1))
+instructions: while true do string.format('%f', 1e300) end
+instructions: while true do math.fmod(1e300, 3e-300) end
 memory: local t = {} xpcall(function() while true do t = {t, t, t, t} end end, type)
 memory: local s = 'x' while true do s = s .. s .. s .. s end
 call depth: local function f() return 1 + f() end pcall(f)

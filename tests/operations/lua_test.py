@@ -5,47 +5,14 @@ import json
 import random
 import time
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import closing, contextmanager
 
 from cluster import (AP_IN_CP, CP_IN_AP, DEFAULT_AP, DEFAULT_CP, PLACEMENTS, Cluster, assert_equal,
                      cluster_case, eventually_equal, main, node_case, wait_until)
-from lua_samples import COMMON, EXCESSIVE, VARIABLE
-from resp_wire import Connection, redis_server
+from lua_samples import COMMON, CORRECTED, EXCESSIVE, VARIABLE
+from lua_support import allow_writes, assert_error, comparing, evaluate
 
 SET = "return redis.call('set', ARGV[1], 'v')"
 GET = "return redis.call('get', ARGV[1])"
-
-
-def evaluate(node, script, keys=(), *arguments, name="EVAL", **connect):
-    return node.redis(name, script, len(keys), *keys, *arguments, check=False, **connect)
-
-
-def assert_error(reply, text):
-    assert isinstance(reply, Exception) and text in str(reply), reply
-
-
-def allow_writes(cluster, placement):
-    if placement.mode == "cp":
-        return
-    where = placement.prefix if placement.is_keyspace else "--default"
-    cluster.nodes[0].cli("keyspace", "set", where, "--scripts=write")
-    for node in cluster.nodes:
-        wait_until(lambda: "'scripts': 'write'" in str(node.api("keyspaces")), "the setting")
-
-
-@contextmanager
-def comparing(node):
-    """Yields a function that sends a command to both servers, and fails at the end."""
-    differences = []
-    with redis_server() as port, closing(Connection(port)) as redis, \
-            closing(Connection(node.port)) as capstan:
-        def send(*words):
-            ours, theirs = (each.call(*(str(word).encode() for word in words))
-                            for each in (capstan, redis))
-            if ours != theirs and words[0] != "HELLO":
-                differences.append(f"{words}\n  Capstan: {ours}\n  Redis:   {theirs}")
-        yield send
-    assert not differences, "\n".join(["", *differences[:15]])
 
 
 @cluster_case([DEFAULT_CP, DEFAULT_AP], size=1)
@@ -55,7 +22,7 @@ def replies_equal_those_of_redis(cluster, placement):
     with comparing(cluster.nodes[0]) as send:
         for protocol in (2, 3):
             send("HELLO", protocol)
-            for script in COMMON:
+            for script in COMMON + CORRECTED:
                 send("EVAL", script, 2, "k", "h", 7, "text")
             for words in [
                     ("EVALSHA", digest, 0, "k"), ("SCRIPT", "LOAD", SET), ("SCRIPT", "LOAD", "("),
@@ -87,6 +54,32 @@ def random_patterns_match_as_in_redis(node):
 
 
 @node_case(on="cp")
+def random_structs_are_packed_as_in_redis(node):
+    script = """local bytes = struct.pack(unpack(ARGV))
+        local sized, size = pcall(struct.size, ARGV[1])
+        return {bytes, table.concat({struct.unpack(ARGV[1], bytes)}, ' '), sized and size}"""
+    options = [*"<>! xbBhHlLTiIfdsc", "!2", "!4", "i1", "i3", "I5", "i8", "I12", "c2"]
+    rng = random.Random(1)
+    with comparing(node) as send:
+        for _ in range(1000):
+            numbers = [rng.uniform(-1, 1) * 2 ** rng.randint(0, 62) for _ in range(6)]
+            send("EVAL_RO", script, 0, "".join(rng.choices(options, k=6)), *numbers)
+
+
+@node_case(on="cp")
+def long_strings_keep_their_identity_through_collections(node):
+    script = """local kept, found = {}, 0
+        for i = 1, 200000 do
+          local text = ('x'):rep(30 + i % 200) .. i % 3000
+          if kept[text] then found = found + 1 end
+          kept[text] = i % 7 == 0 or nil
+        end
+        return {found, ('x'):rep(40) == 'xxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxx'}"""
+    with comparing(node) as send:
+        send("EVAL_RO", script, 0)
+
+
+@node_case(on="cp")
 def a_script_reaches_nothing_outside_its_run(node):
     for name in ("os io package debug require load loadstring loadfile dofile getfenv setfenv "
                  "newproxy coroutine collectgarbage gcinfo print").split():
@@ -101,7 +94,7 @@ def a_script_reaches_nothing_outside_its_run(node):
 
 @node_case(on="cp")
 def a_script_has_every_library_that_it_can_reach(node):
-    for name in ("bit", "cjson", "cmsgpack", "math", "string", "table"):
+    for name in ("bit", "cjson", "cmsgpack", "math", "string", "struct", "table"):
         for expression in (name, "_G[ARGV[1]]"):
             assert_equal(evaluate(node, f"return type({expression})", [], name), "table")
     for expression in ("11 % 7", "2 ^ 2", "('abcd'):find('d')", "#type(getmetatable(true)) - 3"):
@@ -131,11 +124,17 @@ def long_scripts_cause_no_election(cluster):
         assert_equal(node.status()["term"], term)
 
 
-@cluster_case(on="cp")
-def every_member_and_every_replay_get_the_same_result(cluster):
+@cluster_case([3, 4], on="cp", start=False)
+def every_member_and_every_replay_get_the_same_result(cluster, version):
     """The recorded text is part of the log format. A change needs a new cluster version."""
-    recorded = ("11 4 9 5 7 3 12 8 1 2 10 6|table: 0x0000a920|nannan|"
-                "nan 1.0290057594210951 -0.85220084976718879 0|767521791")
+    recorded = "{}|table: {}|nannan|nan 1.0290057594210951 -0.85220084976718879 0|{}".format(*{
+        3: ("11 4 9 5 7 3 12 8 1 2 10 6", "0x0000a920", 767521791),
+        4: ("12 1 4 6 11 9 5 2 7 3 10 8", "0x0000ad40", 41630345)}[version])
+    for node in cluster.nodes:
+        node.flags.append(f"--max-cluster-version={version}")
+    cluster.bootstrap()
+    for node in cluster.nodes:
+        eventually_equal(lambda: node.status()["cluster_version"], version)
     n1, n2, _ = cluster.nodes
     assert_equal(evaluate(n2, VARIABLE, name="EVAL_RO"), recorded)
     n1.redis("SADD", "set", *range(1000))
@@ -221,6 +220,12 @@ def a_script_keeps_to_its_keyspace_and_its_permissions(cluster, placement):
         assert_error(evaluate(node, script, [own], prefix + "secret", name=name, **user), "NOPERM")
     check = "return {redis.acl_check_cmd('get', KEYS[1]), redis.acl_check_cmd('get', 'secret')}"
     assert_equal(evaluate(node, check, [own], **user), [1, None])
+    publish = "return {redis.acl_check_cmd('publish', ARGV[1], ''), redis.pcall(unpack(ARGV, 2))}"
+    assert_equal(evaluate(node, publish, [own], own, "publish", own, "m", **user), [1, 0])
+    for channel in ("a", prefix + "own0"):
+        allowed, reply = evaluate(node, publish, [own], channel, "publish", channel, "m", **user)
+        assert not allowed
+        assert_error(reply, "NOPERM")
     undeclared = str(evaluate(node, SET, [own], own + "2", **user))
     assert undeclared.startswith("NOPERM" if placement == CP_IN_AP else "OK"), undeclared
     digest = node.redis("SCRIPT", "LOAD", "return 1")

@@ -12,6 +12,7 @@ import time
 from cluster import (AP_IN_CP, DEFAULT_AP, DEFAULT_CP, MODES, Cluster, Skip, assert_equal, case,
                      cluster_case, eventually_equal, main, placements_of, wait_until)
 from data_types import DATA_TYPES, command
+from lua_samples import COMMON, CORRECTED, VARIABLE
 from model import FAR_DEADLINE_MS, Model, now_ms
 from old_release import ROOT, V0_1, V0_3, release_of
 
@@ -269,6 +270,37 @@ def expiry_rows(cluster):
     pack(V0_3, "expiry", cluster, rows.model, [node.name for node in cluster.nodes])
 
 
+def scripts(cluster):
+    """The WAL alone holds scripts whose results would differ at cluster version 4."""
+    if running_release(cluster) != V0_3:
+        raise Skip("this fixture describes the scripts of 0.3.0")
+    node, = cluster.nodes
+    checkpoints = "capstan_checkpoint_duration_seconds_count"
+    before = node.metrics()[checkpoints]
+
+    def recording(script):
+        return ("EVAL", f"local result = {{pcall(function() {script}\nend)}} redis.call('rpush', "
+                "'results', cmsgpack.pack(result, tostring({})))", 2, "k", "h", 7, "text")
+
+    spend = "local s = ('x'):rep(1e5) for i = 1, {} do tonumber(s) end ".format
+    limits = [
+        "return redis.call('zadd', 'z', 1, ('x'):rep(70000))",
+        "return redis.call('setrange', 'k', 2e6, 'x')",
+        "return ('a'):find(('.'):rep(5000))",
+        "redis.call('setrange', 'large', 1.04e6, 'x') for i = 1, 16 do "
+        "redis.pcall('incr', 'large') end for i = 1, 150 do redis.call('del', i) end",
+        spend(798) + "local t = {} for i = 1000, 1400 do t[i] = i .. s:sub(1, 1020) end"]
+    short = [each for each in COMMON if "1e5" not in each and "1e6" not in each]
+    for script in [*short, *CORRECTED, VARIABLE, *limits]:  # a long one would cause a checkpoint
+        node.redis(*recording(script), check=False)
+    node.pipeline([("MULTI",), *[recording(spend(500))] * 2, ("APPEND", "k", "x"),
+                   ("SETRANGE", "k", 2_000_000, "x"), ("EXEC",)])
+    results = node.redis("LRANGE", "results", 0, -1)
+    assert_equal(node.metrics()[checkpoints], before)
+    cluster.kill()
+    pack(V0_3, "scripts", cluster, Model(), [node.name], results=results)
+
+
 if __name__ == "__main__":
     cluster_case(MODES, all_placements=True)(directories)
     case(MODES)(backup)
@@ -276,4 +308,5 @@ if __name__ == "__main__":
     cluster_case(on="ap", size=1)(sorted_run)
     cluster_case([DEFAULT_CP, DEFAULT_AP])(switched)
     cluster_case(on=DEFAULT_AP)(expiry_rows)
+    cluster_case(on="cp", size=1, flags=["--max-read-bytes=16MiB"])(scripts)
     main(jobs=3)

@@ -61,6 +61,10 @@ CORRECTIONS = [
             "len(marked)": """text.count('<li class="unsafe">')""",
         }.items()]}),
     Correction(
+        "math.randomseed gave another sequence than in Redis. Cluster version 3 keeps it",
+        edits={V0_3: [("operations/lua_test.py", '"cp")\ndef every_member_and',
+                       '"cp", flags=["--max-cluster-version=3"])\ndef every_member_and')]}),
+    Correction(
         "The tests limited the size of the manual's reference page",
         failures={(release, "command_line"): [r"reference\.size\(\)"]
                   for release in (V0_2, V0_3)}),

@@ -16,6 +16,7 @@
 #include "tests/cp/raft/returning_disk.h"
 #include "tests/cp/raft/reused_copy.h"
 #include "tests/cp/state/layout_scenarios.h"
+#include "tests/cp/state/script_scenarios.h"
 
 namespace capstan::test {
 namespace {
@@ -118,6 +119,10 @@ TEST_CASE("mutants: a wrong count, a missed removal and an unconverted element a
     LayoutStore store;
     return watch_survives_many_removals(store);
   });
+}
+
+TEST_CASE("mutants: a script that is kept only in memory is caught") {
+  check_caught(cp::Mutant::kScriptNotStored, named_script_survives_a_restart);
 }
 
 TEST_CASE("mutants: a request that sees an expired key is caught") {

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <variant>
 
+#include "core/util/hash.h"
 #include "datatypes/script_call.h"
 
 namespace capstan::sim {
@@ -30,12 +31,20 @@ constexpr ByteView kTicketOwners =
 }  // namespace
 
 TxnRequest ScriptUsers::request(ByteView source, const std::string& argument, bool read_only) {
-  const ScriptCall call{.source = source,
+  // Variants keep new scripts arriving throughout the faults.
+  const std::string variant = std::string(source) + " -- " + std::to_string(calls_.size() / 16);
+  const auto shared =
+      std::make_shared<const SharedScript>(SharedScript{std::to_string(xxh3(variant)), variant});
+  const ScriptCall call{.source = shared->source,
+                        .shared = shared,
                         .keys = {"script-tickets", "script-stream"},
                         .arguments = {argument, to_text(cluster_.options.mode)},
                         .read_only = read_only,
                         .seed = rng_.next()};
-  return redis_command(call.request().args);
+  TxnRequest txn;
+  txn.in_order = true;
+  txn.success.push_back({call.request()});
+  return txn;
 }
 
 // The reply in RESP, if the request has succeeded.

@@ -11,7 +11,7 @@ TEST_CASE_FIXTURE(test::FollowerRig, "proposals: a write is offered again only o
   LeaseClock leases(ctx);
   Reconfiguration reconfiguration(ctx, members, quorum);
   Proposals proposals(ctx, quorum, leases, reconfiguration);
-  const Request put = test::request_of(PutRequest{"k", "v"});
+  Request put = test::request_of(PutRequest{"k", "v"});
   REQUIRE(!proposals.add(put, {}, {}, client()));
   follow(2);
   proposals.forward(false);
@@ -37,7 +37,7 @@ TEST_CASE_FIXTURE(test::FollowerRig,
   Reconfiguration reconfiguration(ctx, members, quorum);
   Proposals proposals(ctx, quorum, leases, reconfiguration);
   for (const std::size_t bytes : {std::size_t{1}, kRequestBytesMax - 100}) {
-    const Request put = test::request_of(PutRequest{"k", std::string(bytes, 'v')});
+    Request put = test::request_of(PutRequest{"k", std::string(bytes, 'v')});
     REQUIRE(!proposals.add(put, {}, {}, client()));
   }
   follow(2);
