@@ -53,6 +53,7 @@ def large_members_survive_rebuilds_switches_and_backups(cluster, placement):
         wait_until(lambda: n1.redis("ZADD", key, 1, each) in (0, 1), "the write")
     cluster.start()
     everywhere(cluster, *state)
+    wait_until(lambda: n1.redis("SET", key + "2", 1), "a write")  # an index forces no checkpoint
     cluster.checkpoint()
     n3.wipe()
     cluster.start()
