@@ -72,9 +72,9 @@ class LuaSandbox {
   // Lets a C module finish, because it would leak its own memory if an allocation failed.
   void allow_overdraft(bool allowed) { run_.overdraft = allowed; }
 
-  Rng random{0};                // for math.random
+  Rng random{0};                        // for math.random
   std::optional<std::uint64_t> rand48;  // replaces it after math.randomseed
-  RedisCalls* redis = nullptr;  // of the current run
+  RedisCalls* redis = nullptr;          // of the current run
 
  private:
   struct Run {
