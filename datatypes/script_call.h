@@ -27,7 +27,7 @@ struct ScriptCall {
   bool read_only = false;
   int protocol = 2;  // of the reply
   std::uint64_t seed = 0;
-  Micros received = 0;  // Unix time
+  Micros received = 0;                       // Unix time
   std::optional<std::size_t> database = {};  // see net/resp/resp_database.h
 
   DataRequest request() const;

@@ -68,7 +68,11 @@ Planned plan_json_get(const RespArgs& args, Database database) {
   plan.say = [format = std::move(format), say = std::move(plan.say)](RespWriter& out,
                                                                      TxnResult& txn) mutable {
     auto& result = std::get<DataResult>(txn.responses.at(0).result);
-    if (const auto* json = std::get_if<std::string>(&result.value)) result = format.apply(*json);
+    if (const auto* json = std::get_if<std::string>(&result.value)) {
+      result = format.apply(*json);
+      const auto* error = std::get_if<DataError>(&result.value);
+      if (error != nullptr) return out.limit_error(error->text);
+    }
     say(out, txn);
   };
   return plan;
