@@ -89,6 +89,7 @@ enum class Mutant {
   kEvictedRemovalForgotten = 121,    // WATCH misses a removal after many others
   kConversionSkipsRow = 122,         // a step of the element conversion resumes one row too far
   kScriptNotStored = 123,            // a shared script is lost in a restart or a snapshot
+  kSnapshotDropsSuffix = 124,        // a snapshot replaces acknowledged entries that follow it
 };
 
 struct Mutants {

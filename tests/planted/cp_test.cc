@@ -9,6 +9,7 @@
 #include "tests/cp/engine/expired_reads.h"
 #include "tests/cp/engine/first_contact.h"
 #include "tests/cp/engine/large_entries.h"
+#include "tests/cp/engine/late_snapshot.h"
 #include "tests/cp/engine/lost_writes.h"
 #include "tests/cp/engine/new_witness.h"
 #include "tests/cp/engine/replaced_entries.h"
@@ -119,6 +120,11 @@ TEST_CASE("mutants: a wrong count, a missed removal and an unconverted element a
     LayoutStore store;
     return watch_survives_many_removals(store);
   });
+}
+
+TEST_CASE("mutants: a snapshot that drops acknowledged entries is caught") {
+  check_caught(cp::Mutant::kSnapshotDropsSuffix, [] { return late_snapshot_keeps_entries(false); });
+  check_caught(cp::Mutant::kSnapshotDropsSuffix, [] { return late_snapshot_keeps_entries(true); });
 }
 
 TEST_CASE("mutants: a script that is kept only in memory is caught") {
