@@ -19,6 +19,7 @@ void InterimRanks::note_scan(const Table& table, const std::string& collection, 
 
 std::shared_ptr<const Table> InterimRanks::find(const Table& table, const std::string& collection,
                                                 std::size_t size, const Scan& scan) {
+  // NOLINTNEXTLINE(performance-unnecessary-copy-initialization): the table's pointer can be reset
   const std::shared_ptr<InterimRanks> ranks = table.interim_ranks();
   if (!ranks) return nullptr;
   const auto found = ranks->uses_.find(collection);
@@ -53,6 +54,7 @@ bool InterimRanks::build(ByteView collection, std::size_t size, const Scan& scan
 
 void InterimRanks::update(const Table& table, ByteView collection,
                           std::span<const CountedTree::Edit> edits) {
+  // NOLINTNEXTLINE(performance-unnecessary-copy-initialization): the table's pointer can be reset
   const std::shared_ptr<InterimRanks> ranks = table.interim_ranks();
   if (!ranks) return;
   const auto use = ranks->uses_.find(collection);

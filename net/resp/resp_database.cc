@@ -182,8 +182,8 @@ Planned plan_copy(const RespArgs& args, Database database) {
       replaces = true;
       continue;
     }
-    if (!is_word(args[i], "db") || ++i == args.size()) return resp_error("ERR syntax error");
-    const auto number = Database::parse(args[i]);
+    if (!is_word(args[i], "db") || i + 1 == args.size()) return resp_error("ERR syntax error");
+    const auto number = Database::parse(args[++i]);
     if (!number) return resp_error(number.error());
     destination = Database(*number);
   }
