@@ -118,7 +118,7 @@ class StoreImporter {
       txn.in_order = true;
       const Epoch epoch = epoch_of(next->args[1]);
       for (std::size_t bytes = 0; next != commands.end(); ++next) {
-        for (const std::string& word : next->args) bytes += word.size() + sizeof word;
+        for (const std::string& word : next->args) bytes += word.size() + sizeof(std::string);
         const bool fits = bytes <= kBytesAtOnce && epoch_of(next->args[1]) == epoch;
         if (!fits && !txn.success.empty()) break;
         txn.success.push_back({std::move(*next)});
