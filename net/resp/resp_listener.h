@@ -1,8 +1,8 @@
 // Redis's keyspace notifications on one connection: the channels and patterns it has subscribed to,
 // and what they are told of (engine/key_events.h).
 //
-//   __keyspace@N__:KEY     what became of this key         "set", "del", "expired", ...
-//   __keyevent@N__:EVENT   to which key that has happened
+//   __keyspace@N__:KEY     the event of this key           "set", "del", "expired", ...
+//   __keyevent@N__:EVENT   the key of this event
 //
 // These subscriptions share one watch, so that their events are in order. Its range holds the keys
 // of all of them. The listener registers every other channel and pattern with the broker.
