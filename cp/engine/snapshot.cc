@@ -9,7 +9,6 @@
 #include "core/util/check.h"
 #include "core/util/limits.h"
 #include "core/util/trace.h"
-#include "cp/raft/mutants.h"
 
 namespace capstan::cp {
 namespace {
@@ -23,13 +22,6 @@ std::size_t bytes_of_chunk(const SnapshotChunk& chunk) {
     bytes += row.key.size() + (row.value ? row.value->size() : 0) + kSnapshotRowOverhead;
   }
   return bytes;
-}
-
-// An installation empties the log. A log that holds the snapshot's last entry must stay, because
-// the leader may count this member's later entries towards a commit. [Raft, figure 13, step 6]
-bool needs_snapshot(const Raft& raft, EntryId last) {
-  return raft.wants_snapshot(last) &&
-         (!raft.log().holds(last) || Mutants::on(Mutant::kSnapshotDropsSuffix));
 }
 
 }  // namespace
@@ -128,7 +120,7 @@ bool SnapshotSender::on_reply(MemberId from, Term term, const SnapshotReply& rep
 void SnapshotReceiver::on_chunk(MemberId from, Term term, SnapshotChunk chunk,
                                 std::move_only_function<void()> staged) {
   if (ctx_.raft.leader() != from || term != ctx_.raft.term() || ctx_.installing) return;
-  if (!needs_snapshot(ctx_.raft, chunk.last)) {
+  if (!ctx_.raft.wants_snapshot(chunk.last)) {
     // This member has all of it already, and confirms that when it is durable.
     const SnapshotReply have{chunk.last, chunk.number, ctx_.raft.hello().life, 0, true};
     return log_.send_after_durable({{from, {term, have}}});
@@ -179,7 +171,7 @@ void SnapshotReceiver::stage_waiting() {
 bool SnapshotReceiver::is_ready_to_install() {
   const bool complete = from_ && final_received_ && staged_ == received_;
   if (!complete || ctx_.installing || ctx_.table.freezing()) return false;
-  if (needs_snapshot(ctx_.raft, last_)) return true;
+  if (ctx_.raft.wants_snapshot(last_)) return true;
   ctx_.disk.drop_staged();
   from_ = {};
   return false;

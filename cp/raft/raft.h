@@ -231,7 +231,7 @@ class Raft {
   void snapshot_sent(MemberId peer, EntryId last);
   void snapshot_failed(MemberId peer);
   // Follower: is this one worth installing? False: we hold everything in it.
-  bool wants_snapshot(EntryId last) const { return last.index > commit_; }
+  bool wants_snapshot(EntryId last) const;
   // While true no append is taken and nothing is handed out to apply.
   void set_installing(bool installing) { installing_ = installing; }
   void snapshot_installed(EntryId last, Config config);

@@ -2,6 +2,7 @@
 #include <utility>
 
 #include "core/util/check.h"
+#include "cp/raft/mutants.h"
 #include "cp/raft/raft.h"
 
 namespace capstan::cp {
@@ -19,6 +20,12 @@ void Raft::snapshot_failed(MemberId peer) {
   const auto at = progress_.find(peer);
   if (at == progress_.end() || at->second.state != Progress::State::kSnapshot) return;
   at->second.to_probe(next(at->second.match));
+}
+
+// An installation empties the log. A log that holds the snapshot's last entry must stay, because
+// the leader may count this member's later entries towards a commit. [Raft, figure 13, step 6]
+bool Raft::wants_snapshot(EntryId last) const {
+  return last.index > commit_ && (!log().holds(last) || Mutants::on(Mutant::kSnapshotDropsSuffix));
 }
 
 void Raft::snapshot_installed(EntryId last, Config config) {
