@@ -51,8 +51,8 @@ class RangeScheduler::Stream final : public RangeStream {
     if (!scheduler_.grant_slice(*this)) return std::nullopt;
     read_at_ = ctx_.now.monotonic;
     std::vector<std::size_t> sizes;
-    std::vector<KeyValue> kvs = mvcc.range_slice(
-        request_, walk_, {.keys = ctx_.config.range_slice_keys}, omits_values_ ? &sizes : nullptr);
+    std::vector<KeyValue> kvs =
+        scheduler_.read_slice(request_, walk_, omits_values_ ? &sizes : nullptr);
     if (walk_.done) start_.known_count = walk_.count;
     return Slice{std::move(kvs), walk_.done, walk_.more, walk_.count, std::move(sizes)};
   }
@@ -100,8 +100,7 @@ std::optional<Refusal> RangeScheduler::read(const RequestBody& body,
   Mvcc::RangeWalk walk = machine.mvcc().begin_range(request, now / kMillisecond);
   if (walk.done) return machine.read(request, out.body.emplace<RangeResult>());
   Mvcc::RangeWalk start = walk;
-  std::vector<KeyValue> first =
-      machine.mvcc().range_slice(request, walk, {.keys = ctx_.config.range_slice_keys});
+  std::vector<KeyValue> first = read_slice(request, walk, nullptr);
   if (walk.done) {
     out.body = RangeResult{std::move(first), walk.more, walk.count};
     return std::nullopt;
@@ -110,14 +109,26 @@ std::optional<Refusal> RangeScheduler::read(const RequestBody& body,
   return std::nullopt;
 }
 
+std::vector<KeyValue> RangeScheduler::read_slice(const RangeRequest& request, Mvcc::RangeWalk& walk,
+                                                 std::vector<std::size_t>* value_sizes) {
+  const std::uint64_t before = ctx_.table.work();
+  std::vector<KeyValue> kvs = ctx_.machine.mvcc().range_slice(
+      request, walk, {.keys = ctx_.config.range_slice_keys}, value_sizes);
+  const std::uint64_t work = ctx_.table.work() - before;
+  own_work_ += work;
+  credit_ -= std::min(credit_, work);
+  return kvs;
+}
+
 bool RangeScheduler::grant_slice(Stream& stream) {
   constexpr std::uint64_t kSlicesResident = 128;  // then the pages read from the base leave memory
-  const bool first = waiting_.empty() || waiting_.front() == &stream;
-  const bool granted = first && !slice_granted_ && !ctx_.installing && !ctx_.task.suspended();
+  const bool is_due = !slice_granted_ && (waiting_.empty() || waiting_.front() == &stream);
+  const bool granted =
+      (is_due || credit_ >= kRangeSliceBytes) && !ctx_.installing && !ctx_.task.suspended();
   if (granted) {
     std::erase(waiting_, &stream);
-    slice_granted_ = true;
-    woken_ = nullptr;
+    slice_granted_ |= is_due;
+    if (is_due) woken_ = nullptr;
     if (++slices_ % kSlicesResident == 0) ctx_.base.let_go();
   } else if (std::ranges::find(waiting_, &stream) == waiting_.end()) {
     waiting_.push_back(&stream);
@@ -128,12 +139,19 @@ bool RangeScheduler::grant_slice(Stream& stream) {
 
 void RangeScheduler::begin_turn() {
   CAPSTAN_ASSERT(waiting_.size() <= streams_.size());
+  // Most of the time of a small request is spent outside the table.
+  constexpr std::uint64_t kCreditPerWork = 8, kCreditMax = 4 << 20, kColdCreditMax = 256 << 10;
+  const std::uint64_t before = std::exchange(other_work_, ctx_.table.work() - own_work_);
+  credit_ = std::min(kCreditPerWork * (other_work_ - before),
+                     ctx_.table.is_cold() ? kColdCreditMax : kCreditMax);
   slice_granted_ = false;
   if (waiting_.empty() || ctx_.installing) return;
   // A stream that did not use its turn goes to the back.
   if (waiting_.front() == woken_) std::ranges::rotate(waiting_, waiting_.begin() + 1);
   woken_ = waiting_.front();
-  woken_->wake();
+  for (std::size_t i = 0; i < waiting_.size() && i <= credit_ / kRangeSliceBytes; ++i) {
+    waiting_[i]->wake();
+  }
 }
 
 bool RangeScheduler::blocks_sweep(Revision target) {

@@ -1,8 +1,11 @@
 // Streams long ranges in slices, each range at one revision.
 //
-// At most one slice is read per turn, for the stream that has waited longest. A turn therefore
-// stays short for any number and length of ranges. A stream protects its revision from the
-// compaction sweep until its client has been idle for a minute. A stream may outlive the scheduler.
+// One slice is read per turn, for the stream that has waited longest. A busy member has fewer
+// turns, so the other work of a turn earns the streams a bounded credit for further slices in the
+// next. A turn therefore stays short for any number and length of ranges, and no range starves.
+//
+// A stream protects its revision from the compaction sweep until its client has been idle for a
+// minute. A stream may outlive the scheduler.
 #pragma once
 
 #include <cstdint>
@@ -23,7 +26,7 @@ class RangeScheduler {
   // out.range. `body` holds a RangeRequest.
   std::optional<Refusal> read(const RequestBody& body, const std::function<void()>& more_ready,
                               Reply& out);
-  // Wakes the stream that may read in this turn.
+  // Wakes the streams that may read in this turn.
   void begin_turn();
   // True if a sweep up to `target` must wait for a stream. Ends idle streams that would block it.
   bool blocks_sweep(Revision target);
@@ -31,6 +34,8 @@ class RangeScheduler {
  private:
   class Stream;
   bool grant_slice(Stream& stream);
+  std::vector<KeyValue> read_slice(const RangeRequest& request, Mvcc::RangeWalk& walk,
+                                   std::vector<std::size_t>* value_sizes);
 
   const Context& ctx_;
   std::vector<Stream*> streams_;  // owned by their clients
@@ -38,6 +43,8 @@ class RangeScheduler {
   Stream* woken_ = nullptr;       // it has not asked for its slice yet
   bool slice_granted_ = false;    // in this turn
   std::uint64_t slices_ = 0;
+  // In the units of Table::work().
+  std::uint64_t own_work_ = 0, other_work_ = 0, credit_ = 0;
   std::shared_ptr<char> lifetime_ = std::make_shared<char>();
 };
 

@@ -30,6 +30,9 @@ constexpr std::string_view kOnlyHttpText =
     "this listener serves only HTTP/1; use an address in --listen-client-urls";
 // A session is asked for more once this much or less waits in the socket's queue.
 constexpr std::size_t kQueueTargetBytes = 256 * 1024;
+// One turn can apply more writes than fit into a queue. A watcher would then fall behind for good,
+// so a queue that the socket has emptied is filled again.
+constexpr int kRefillsPerConnection = 3, kRefillsPerTurn = 32;
 constexpr Micros kTickInterval = 100 * kMillisecond;
 // A client that takes nothing for this long while something waits for it is gone.
 constexpr Micros kStuckWriteTimeout = 60 * kSecond;
@@ -165,7 +168,11 @@ class DoorImpl final : public Door, public TurnUser {
   void flush() override;
   void close(Micros grace, std::move_only_function<void()> done) override;
 
-  void begin_turn(Now now) override { context_.now = now.monotonic; }
+  void begin_turn(Now now) override {
+    context_.now = now.monotonic;
+    refills_ = 0;
+  }
+  bool take_refill() { return ++refills_ <= kRefillsPerTurn; }
   void end_turn() override { flush(); }
 
   DoorContext& context() { return context_; }
@@ -187,6 +194,7 @@ class DoorImpl final : public Door, public TurnUser {
   std::vector<std::unique_ptr<TcpListener>> listeners_;
   std::unordered_map<Connection*, std::unique_ptr<Connection>> connections_;
   std::vector<Connection*> to_flush_;
+  int refills_ = 0;
   Timer timer_;
   std::vector<Connection*> surplus_;  // that have a descriptor, oldest first
   std::size_t admitted_ = 0;
@@ -348,9 +356,9 @@ void Connection::send_output() {
   };
   charge_queue();
   bool filled = true;  // the session may have more
-  if (const std::size_t queued = stream_->queued_bytes(); queued < kQueueTargetBytes) {
+  for (int refills = 0; stream_->queued_bytes() < kQueueTargetBytes; ++refills) {
     std::string out;
-    session_->produce(out, kQueueTargetBytes - queued);
+    session_->produce(out, kQueueTargetBytes - stream_->queued_bytes());
     if (evicted()) return;  // `out` may lack a reply
     account.transferred(out.size());
     door_.context().counts.bytes_out += out.size();
@@ -359,6 +367,8 @@ void Connection::send_output() {
     filled = stream_->queued_bytes() >= kQueueTargetBytes;
     stream_->flush();  // this client need not wait until the others have their replies
     charge_queue();
+    const bool keeps_up = filled && stream_->queued_bytes() == 0 && !closed_;
+    if (!keeps_up || refills == kRefillsPerConnection || !door_.take_refill()) break;
   }
   // A connection that is being read asks the budget again when it has received more.
   if (paused_) update_reading();

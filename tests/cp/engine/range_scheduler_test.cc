@@ -219,3 +219,24 @@ TEST_CASE_FIXTURE(test::FollowerRig, "range scheduler: one slice a turn; an idle
   CHECK(!ranges.blocks_sweep({9}));
   CHECK(reply.range->next().value().error().reason == Reason::kTimeout);
 }
+
+TEST_CASE_FIXTURE(test::FollowerRig, "range scheduler: a busy turn earns a bounded number of slices") {
+  for (int i = 0; i < 300; ++i) {
+    apply(PutRequest{"k" + std::to_string(i), std::string(kRangeSliceBytes, 'v')});
+  }
+  cp::RangeScheduler ranges(ctx);
+  Reply reply;
+  REQUIRE(!ranges.read(all_keys(), [] {}, reply));
+  ranges.begin_turn();
+  const auto slices_after = [&](int puts) {
+    for (int i = 0; i < puts; ++i) apply(PutRequest{"other", "v"});
+    ranges.begin_turn();
+    int slices = 0;
+    while (slices < 100 && reply.range->next()) ++slices;
+    return slices;
+  };
+  CHECK(slices_after(0) == 1);
+  CHECK(slices_after(200) > 4);
+  CHECK(slices_after(20'000) < 70);
+  CHECK(slices_after(0) == 1);  // the slices earn nothing
+}
