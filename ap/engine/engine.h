@@ -72,6 +72,8 @@ class Engine final : public capstan::Engine {
     const VersionVector* vector;
   };
   std::vector<PeerClaim> peer_claims() const;
+  // Renewed keys are being restored here or on a peer (ap/replica/expiry_mark.h).
+  bool exchanges_contents() const;
   // Every member has once reported these writes durable.
   const VersionVector& stable_vector() const;
   std::uint64_t stored_bytes() const;

@@ -713,6 +713,8 @@ std::vector<Engine::PeerClaim> Engine::peer_claims() const {
   return claims;
 }
 
+bool Engine::exchanges_contents() const { return state_->replica.exchanges_contents(); }
+
 const VersionVector& Engine::stable_vector() const { return state_->replica.trimmed(); }
 
 std::uint64_t Engine::stored_bytes() const {

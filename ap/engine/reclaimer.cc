@@ -219,15 +219,17 @@ bool Reclaimer::has_only_ttl(const std::string& key) const {
 std::optional<Reclaimer::Step> Reclaimer::step_before_write(const std::string& key) {
   if (!may_have_work()) return std::nullopt;
   take_notices();
-  Step step{applicable_moments(table_, key)};
-  const std::optional<Moment> latest = latest_expiry(step.times);
+  const std::optional<Moment> latest = replica_.expiry_of(key);
   if (!latest) return std::nullopt;
   // ap/engine/deferred_expiry.h handles a deadline that only an unverified clock has reached.
-  step.all = has_open_expired(latest, replica_.time().earliest);
+  const bool expired = has_open_expired(latest, replica_.time().earliest);
   const auto sweep = sweeps_.find(key);
-  const bool unapplied =
-      has_seal(step.times) && sweep != sweeps_.end() && !sweep->second.waits_for_sync;
-  if (latest->open() && !step.all && !unapplied) return std::nullopt;
+  const bool is_swept = sweep != sweeps_.end() && !sweep->second.waits_for_sync;
+  const bool lives = latest->open() && !expired;
+  if (lives && !is_swept) return std::nullopt;
+  Step step{applicable_moments(table_, key)};
+  step.all = expired;
+  if (lives && !has_seal(step.times)) return std::nullopt;
   return step;
 }
 

@@ -106,6 +106,15 @@ void CellStore::give_back(ByteView key, Cell&& cell) const {
   decoded_.cell = std::move(cell);
 }
 
+const std::optional<Moment>& CellStore::expiry_of(const std::string& key) const {
+  if (known_expiry_.table_changes != table_.changes() || known_expiry_.key != key) {
+    known_expiry_.latest = latest_expiry(applicable_moments(table_, key));
+    known_expiry_.key = key;
+    known_expiry_.table_changes = table_.changes();
+  }
+  return known_expiry_.latest;
+}
+
 void CellStore::store(Bucket bucket, const std::string& key, Cell&& cell,
                       const std::optional<Cell>& old, Cause cause) {
   const bool was_marked = old && old->marked;

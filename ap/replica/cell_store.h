@@ -21,6 +21,7 @@
 #include "ap/replica/journal.h"
 #include "ap/replica/key_listing.h"
 #include "ap/replica/mark_index.h"
+#include "ap/replica/moment.h"
 #include "ap/replica/saved_state.h"
 #include "datatypes/expiry.h"
 #include "datatypes/index_batch.h"
@@ -47,6 +48,9 @@ class CellStore {
   // Returns a cell that load() has just given, unchanged. If the table does not change, the next
   // load() of the key takes it instead of decoding the row again.
   void give_back(ByteView key, Cell&& cell) const;
+  // The latest expiry time that applies to the key. A command asks several times, so the result is
+  // kept until the table changes. The reference is valid until the next call.
+  const std::optional<Moment>& expiry_of(const std::string& key) const;
   const Table& table() const { return table_; }
   // `old` is what load() returns for the key.
   void store(Bucket bucket, const std::string& key, Cell&& cell, const std::optional<Cell>& old,
@@ -133,6 +137,12 @@ class CellStore {
     Cell cell;
   };
   mutable Decoded decoded_;
+  struct KnownExpiry {
+    std::optional<std::uint64_t> table_changes;
+    std::string key;
+    std::optional<Moment> latest;
+  };
+  mutable KnownExpiry known_expiry_;
   std::string encoded_;  // the buffer of store()
 };
 

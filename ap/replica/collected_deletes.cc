@@ -6,6 +6,7 @@
 #include "ap/wire/packed.h"
 #include "core/util/check.h"
 #include "core/util/coding.h"
+#include "core/util/concat.h"
 #include "core/util/hash.h"
 #include "core/util/limits.h"
 
@@ -16,7 +17,7 @@ namespace {
 constexpr ByteView kCollectedPrefix = "ap.c", kCollectedEnd = "ap.d";
 constexpr ByteView kUnlistedName = "ap.h", kReportedName = "ap.i", kReportedEnd = "ap.j";
 
-std::string collected_key(ByteView key) { return std::string(kCollectedPrefix).append(key); }
+std::string collected_key(ByteView key) { return concat(kCollectedPrefix, key); }
 
 LwwTag decode_collected(ByteView value) {
   Reader in(value);

@@ -25,6 +25,7 @@
 #include <vector>
 
 #include "ap/replica/expiry_mark.h"
+#include "ap/wire/mutants.h"
 #include "ap/wire/packed.h"
 #include "core/util/coding.h"
 #include "datatypes/element.h"
@@ -66,16 +67,16 @@ std::uint64_t stored_generation(const Table& table, const std::string& key) {
   return row && row->live() ? std::stoull(row->value) : 0;
 }
 
-// Whether a live cell of the key matches, or the key has too many cells to tell.
-bool may_have_cell(const Table& table, const std::string& key,
+// Whether a live cell of the key matches, or the key has more than `cells_max`.
+bool may_have_cell(const Table& table, const std::string& key, std::size_t cells_max,
                    const std::function<bool(const Cell&, bool is_key)>& matches) {
   const std::optional<Cell> own = stored_metadata(table, key);
   bool found = own && own->live() && matches(*own, true);
   std::size_t searched = 0;
   for (const std::string& collection : live_collections(table, key)) {
     table.scan(Space::kCell, collection, end_of_collection(collection), [&](ByteView, ByteView at) {
-      found = found || ++searched > kSearchedCellsMax ||
-              (!is_tombstone(at) && matches(decode_cell(at), false));
+      found =
+          found || ++searched > cells_max || (!is_tombstone(at) && matches(decode_cell(at), false));
       return !found;
     });
   }
@@ -152,8 +153,10 @@ std::vector<Moment> applicable_moments(const Table& table, const std::string& ke
                              timed_content(stored_metadata(table, key), *row));
 }
 
+// A needless seal would hide the writes that follow the expiry, so this reads all cells.
 bool has_writes_outside(const Table& table, const std::string& key, const ExpiryContext& seen) {
-  return may_have_cell(table, key, [&](const Cell& cell, bool is_key) {
+  const std::size_t cells_max = mutants::large_key_sealed ? kSearchedCellsMax : SIZE_MAX;
+  return may_have_cell(table, key, cells_max, [&](const Cell& cell, bool is_key) {
     if (!is_key && cell.has_register() && !cell.deletes && !seen.covers(cell.tag.dot)) return true;
     const auto is_outside = [&](const Dot& dot) { return !seen.covers(dot); };
     const Counter counter = visible_part(cell).counter;
@@ -164,7 +167,7 @@ bool has_writes_outside(const Table& table, const std::string& key, const Expiry
 }
 
 bool has_survivors(const Table& table, const std::string& key, const std::vector<Moment>& times) {
-  return may_have_cell(table, key, [&](const Cell& cell, bool is_key) {
+  return may_have_cell(table, key, kSearchedCellsMax, [&](const Cell& cell, bool is_key) {
     return !is_whole(sealed_part(times, cell, is_key), cell);
   });
 }

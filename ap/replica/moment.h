@@ -41,10 +41,10 @@ inline std::optional<Moment> latest_moment(const Cell& row,
 // The deadline for the conflict log's entry of `loser`, or 0. Only a string has one.
 std::int64_t lost_deadline(ByteView key, const Cell& loser, const Cell& expiry_row);
 
-// Whether `key` has an increment or an element that `seen` does not cover. A large collection is
-// not searched, and the answer for it is true.
+// Whether `key` has an increment or an element that `seen` does not cover.
 bool has_writes_outside(const Table& table, const std::string& key, const ExpiryContext& seen);
-// Whether the seals among `times` leave anything of `key`, with the same limit.
+// Whether the seals among `times` leave anything of `key`. A large collection is not searched, and
+// the answer for it is true.
 bool has_survivors(const Table& table, const std::string& key, const std::vector<Moment>& times);
 // Whether a PERSIST applies to contents of `key`. It must stay stored, because a member that loses
 // data, or a removed member's last writes, can bring the earlier deadline back at any time.

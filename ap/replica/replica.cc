@@ -13,6 +13,15 @@
 namespace capstan::ap {
 namespace {
 
+bool covers_marks(const Claim& claim, const std::optional<Cell>& cell) {
+  return !cell || std::ranges::all_of(cell->siblings.all(), [&](const Sibling& mark) {
+    return claim.vector.covers(mark.dot);
+  });
+}
+
+}  // namespace
+namespace {
+
 // A joiner can restart before it has the member list. Without peers, every write looks stable.
 bool awaits_member_list(const PeerTable& peers, MemberId self) {
   if (!peers.all().empty() || peers.group().empty() || mutants::lone_joiner_collects) return false;
@@ -216,12 +225,26 @@ bool Replica::took_over(MemberId peer) const {
   const Claim* claim = stability_.settled(peer);
   if (claim == nullptr || claim->keeps_back) return false;
   if (!conflicts_.has_log_of(peer) && !mutants::conflicts_left_behind) return false;
-  const auto has_seen_marks = [&](const std::string& key) {
-    const Cell cell = load(key).value_or(Cell());
-    return std::ranges::all_of(cell.siblings.all(),
-                               [&](const Sibling& mark) { return claim->vector.covers(mark.dot); });
-  };
+  const auto has_seen_marks = [&](const std::string& key) { return covers_marks(*claim, load(key)); };
   return std::ranges::all_of(marks().awaited(), has_seen_marks) || mutants::contents_left_behind;
+}
+
+std::size_t Replica::answer_marks(const std::string& row) {
+  const std::size_t bytes = writer_.answer_marks(row);
+  last_answer_ = {actor(), vector().of(actor())};
+  return bytes;
+}
+
+// One awaited key stands for all, because a sync delivers the marks together.
+bool Replica::exchanges_contents() const {
+  if (owes_answers() || (last_answer_ && peers_.holders(last_answer_) == 0)) return true;
+  if (marks().awaited().empty()) return false;
+  const std::optional<Cell> awaited = load(*marks().awaited().begin());
+  return std::ranges::any_of(peers_.all(), [&](const auto& at) {
+    const Claim* claim = stability_.settled(at.first);
+    return at.second.reachable &&
+           (claim == nullptr || claim->keeps_back || !covers_marks(*claim, awaited));
+  });
 }
 
 // A settled claim proves that the marks of that peer have arrived.
@@ -287,8 +310,10 @@ bool Replica::receive(MemberId from, const Beat& beat) {
   }
   if (peer == nullptr) return false;
   const bool restarted = peer->actor != beat.actor;
+  const bool has_new_disk = peer->actor.node && peer->actor.node != beat.actor.node;
   if (!peers_.accept_actor(from, beat.actor, journal_.next_number())) return false;
   if (restarted) {
+    if (has_new_disk) stability_.disk_left(from);
     stability_.reset_peer(from);
     conflicts_.reset_peer(from);
     client_.cancel(from);

@@ -99,7 +99,9 @@ class Replica {
     mark ? writer_.hide_part(row, cell, part, *mark) : writer_.remove_part(row, cell, part, true);
   }
   // Publishes the changes that a renewal has made to the marks of a row. Returns the bytes written.
-  std::size_t answer_marks(const std::string& row) { return writer_.answer_marks(row); }
+  std::size_t answer_marks(const std::string& row);
+  // Whether renewed contents have yet to reach any peer, or may still come from a reachable one.
+  bool exchanges_contents() const;
   // Turns the marks of a row into tombstones.
   void finalize_marks(const std::string& row) { writer_.finalize_marks(row); }
   MarkIndex& marks() { return cells_.marks(); }
@@ -120,6 +122,7 @@ class Replica {
 
   // Returns tombstones too.
   std::optional<Cell> load(ByteView key) const { return cells_.load(key); }
+  const std::optional<Moment>& expiry_of(const std::string& key) const { return cells_.expiry_of(key); }
   void give_back(ByteView key, Cell&& cell) const { cells_.give_back(key, std::move(cell)); }
 
   void receive(MemberId from, Delta delta);
@@ -305,6 +308,7 @@ class Replica {
   SyncClient client_{options_, rng_, journal_, peers_, causal_, cells_, writer_, applier_, stage_};
   SyncServer server_{options_, rng_,       journal_, causal_, cells_,
                      exposed_, stability_, writer_,  stage_};
+  Dot last_answer_;
 };
 
 }  // namespace capstan::ap

@@ -18,13 +18,24 @@ void Stability::add_claim(MemberId peer, const Claim& claim) {
   }
   settle_candidates(claims);
   // A peer with another membership may know a member that this replica does not.
-  if (claim.group != journal_.durable().group && !mutants::other_group) return;
+  const bool agrees = claim.group == journal_.durable().group && claim.group == peers_.group_hash();
+  if (!agrees && !mutants::other_group) return;
   if (journal_.durable().vector.covers(claim.vector)) {
     claims.settled = claim;
     claims.candidate.reset();
     claims.newest.reset();
   } else {
     (claims.candidate ? claims.newest : claims.candidate) = claim;
+  }
+}
+
+void Stability::disk_left(MemberId peer) {
+  if (mutants::claims_outlast_disk) return;
+  const Claim last = claims_.at(peer).settled;
+  for (auto& [other, claims] : claims_) {
+    claims.settled.vector.meet(last.vector);
+    claims.settled.time = std::min(claims.settled.time, last.time);
+    claims.candidate = claims.newest = std::nullopt;
   }
 }
 

@@ -29,7 +29,13 @@ class Stability {
 
   // Adds a peer, or discards the claims of its previous actor.
   void reset_peer(MemberId peer) { claims_[peer] = {}; }
-  void remove_peer(MemberId peer) { claims_.erase(peer); }
+  void remove_peer(MemberId peer) {
+    disk_left(peer);
+    claims_.erase(peer);
+  }
+  // The peer was removed, or has a new disk. Another peer may have received its last writes since
+  // that one's claim, so the old claims make nothing more stable.
+  void disk_left(MemberId peer);
   void add_claim(MemberId peer, const Claim& claim);
   // The peer's settled claim if it was made with the current membership, or null.
   const Claim* settled(MemberId peer) const;

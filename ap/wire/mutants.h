@@ -84,6 +84,8 @@ CAPSTAN_AP_MUTANT(persist_removes_other_ttl);  // collecting a PERSIST removes a
 CAPSTAN_AP_MUTANT(next_window_overrules);  // a TTL that was set after an expiry undoes it
 CAPSTAN_AP_MUTANT(awaited_key_unsealed);  // its expired renewal removes later writes
 CAPSTAN_AP_MUTANT(answer_stays_unanswered);  // a replica waits for contents that no peer has
+CAPSTAN_AP_MUTANT(claims_outlast_disk);   // older claims make writes stable once a disk has left
+CAPSTAN_AP_MUTANT(large_key_sealed);      // a peer seals every large key whose expiry arrives
 CAPSTAN_AP_MUTANT(contents_left_behind);  // a member hands over a renewal without its contents
 CAPSTAN_AP_MUTANT(suspension_salvaged);  // a suspended TTL returns and is never resumed
 CAPSTAN_AP_MUTANT(late_time_outlasted);  // expired contents take the TTL of a concurrent window

@@ -130,6 +130,14 @@ void MemtableCursor::next() {
   ++at_.row;
   if (index_ != nullptr && at_.row == index_->leaves_[at_.leaf].rows.size())
     at_ = {at_.leaf + 1, 0};
+  // Neighbours in key order are far apart in memory. The key and the value follow their row.
+  constexpr std::size_t kAhead = 6;
+  if (index_ != nullptr && at_.row > 0 &&
+      at_.row + kAhead < index_->leaves_[at_.leaf].rows.size()) {
+    const auto* row =
+        reinterpret_cast<const char*>(index_->leaves_[at_.leaf].rows[at_.row + kAhead]);
+    for (const std::size_t offset : {0U, 64U, 128U}) __builtin_prefetch(row + offset);
+  }
   load();
 }
 

@@ -122,7 +122,13 @@ const Memtable::Row* Table::find(Space space, ByteView key) const {
 
 std::optional<std::string> Table::get(Space space, ByteView key) const {
   std::optional<std::string> found;
-  show(space, key, [&found](ByteView value) { found = value; });
+  if (const std::optional<ByteView> cached = find_cached(space, key)) {
+    found.emplace(*cached);
+  } else if (const Memtable::Row* row = find(space, key); row == nullptr) {
+    found = get_from_base(space, key);
+  } else if (!row->erased) {
+    work_ += found.emplace(row->value()).size();
+  }
   count_row_access(key.size() + (found ? found->size() : 0));
   return found;
 }
@@ -183,7 +189,7 @@ void Table::scan_back(Space space, ByteView from, ByteView to, const Visitor& vi
 void Table::scan_in_slices(Space space, ByteView from, ByteView to, bool backwards,
                            const Visitor& visit) const {
   if (!SlicedTask::can_suspend()) return scan_range(space, from, to, backwards, visit);
-  while (!Memtable::comes_in_order(space) && !prepare_range(space, from, to)) {
+  while (!Memtable::comes_in_order(space) && !prepare_scan(space, from, to)) {
     SlicedTask::count_work(kPreparedRowsMax);
   }
   std::optional<std::string> last;  // the row at which a pass has stopped
@@ -235,9 +241,7 @@ void Table::scan_range(Space space, ByteView from, ByteView to, bool backwards,
   erased.end();
 }
 
-bool Table::prepare_scan(Space space) const { return prepare_range(space, {}, {}); }
-
-bool Table::prepare_range(Space space, ByteView from, ByteView to) const {
+bool Table::prepare_scan(Space space, ByteView from, ByteView to) const {
   return (frozen_ == nullptr || frozen_->sort_some(space, kPreparedRowsMax, from, to)) &&
          active_->sort_some(space, kPreparedRowsMax, from, to);
 }
@@ -276,6 +280,7 @@ void Table::scan_live_cells(ByteView from, ByteView to, bool (*is_tombstone)(Byt
 void Table::roll_back() {
   begin_change();
   interim_ranks_.reset();
+  summaries_.clear();
   has_savepoint_ = false;
   active_->each_erased_since_savepoint(
       [this](const Memtable::Row& row) { erased_in(row.space).exclude(row.key); });
@@ -309,6 +314,7 @@ void Table::thaw_done() {
 void Table::reset() {
   begin_change();
   interim_ranks_.reset();
+  summaries_.clear();
   if (recent_reads_) recent_reads_->clear();
   key_index_.clear();
   active_ = parts_.take();

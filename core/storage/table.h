@@ -89,7 +89,7 @@ class Table {
                        const Visitor& visit) const;
   // A scan first sorts the rows that were written to its space since the last one. This does a
   // bounded part of that work, and returns whether none is left.
-  bool prepare_scan(Space space) const;
+  bool prepare_scan(Space space, ByteView from = {}, ByteView to = {}) const;
 
   // See Memtable. The savepoint must end before freeze(), snapshot() or reset().
   void set_savepoint() {
@@ -115,6 +115,9 @@ class Table {
   std::set<std::string> take_index_requests() { return std::exchange(index_requests_, {}); }
   // The indexes that readers keep in memory meanwhile. roll_back() and reset() discard them.
   std::shared_ptr<InterimRanks>& interim_ranks() const { return interim_ranks_; }
+  // Values that readers have computed from the names of a collection's elements. The writer of an
+  // element erases its collection's value, and roll_back() and reset() discard all.
+  RowCache& summaries() const { return summaries_; }
 
   // The current rows, without a checkpoint. The snapshot must not outlive the base.
   Result<std::unique_ptr<TableSnapshot>> snapshot();
@@ -142,7 +145,6 @@ class Table {
   void scan_range(Space space, ByteView from, ByteView to, bool backwards,
                   const Visitor& visit) const;
   ErasedRanges& erased_in(Space space) const { return erased_[static_cast<std::size_t>(space)]; }
-  bool prepare_range(Space space, ByteView from, ByteView to) const;
 
   const Base& base_;
   MemtableReuse parts_;
@@ -153,6 +155,7 @@ class Table {
   mutable std::optional<RecentReads> recent_reads_;
   mutable std::set<std::string> index_requests_;
   mutable std::shared_ptr<InterimRanks> interim_ranks_;
+  mutable RowCache summaries_{std::size_t{256} << 10};
   const SlicedTask* task_ = nullptr;
   std::uint64_t changes_ = 0;
   mutable std::uint64_t work_ = 0;

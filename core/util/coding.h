@@ -75,6 +75,7 @@ class Reader {
   std::uint64_t u64() { return fixed<std::uint64_t>(); }
   std::uint64_t u64_be() { return std::byteswap(u64()); }
   std::uint64_t varint() {
+    if (ok_ && !rest_.empty() && static_cast<std::uint8_t>(rest_.front()) < 0x80) return u8();
     std::uint64_t v = 0;
     for (std::size_t i = 0; ok_ && i < rest_.size(); ++i) {
       const auto byte = static_cast<std::uint8_t>(rest_[i]);

@@ -21,13 +21,15 @@ inline constexpr std::size_t kBytesPerWork = 64;
 template <class T>
 class VectorBuilder {
  public:
-  T& push_back(T&& item) {
+  template <class... Item>
+  T& emplace_back(Item&&... item) {
     if (last_.size() == kChunkItems) [[unlikely]] {
       full_.emplace_back().swap(last_);
       last_.reserve(kChunkItems);
     }
-    return last_.emplace_back(std::move(item));
+    return last_.emplace_back(std::forward<Item>(item)...);
   }
+  T& push_back(T&& item) { return emplace_back(std::move(item)); }
   std::size_t size() const { return full_.size() * kChunkItems + last_.size(); }
   std::vector<T> take() { return full_.empty() ? std::move(last_) : join(); }
 

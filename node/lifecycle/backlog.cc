@@ -18,6 +18,8 @@ constexpr Micros kShortBacklogRound = kSecond;
 constexpr Micros kHealDuration = 2 * kSecond;
 // A node that has missed the creation of a keyspace needs the Raft log to open it.
 constexpr Micros kUnknownStoreWait = 5 * kSecond;
+// A peer that accepts no replication cannot take part in a restoration.
+constexpr Micros kRestorationWait = 30 * kSecond;
 
 std::uint64_t durable_writes(const std::vector<ReplicaFacts>& replicas) {
   std::uint64_t sum = 0;
@@ -86,6 +88,7 @@ void Backlog::begin_return(Micros tolerated_until) {
   tolerated_until_ = tolerated_until;
   has_met_majority_ = false;
   rounds_ = 1;
+  restores_since_.reset();
   begin_round();
 }
 
@@ -176,6 +179,11 @@ void Backlog::update(const std::vector<ReplicaFill::Source>& sources,
     }
     if (lack_.writes > 0 && !lacks_since_) lacks_since_ = now_;
     if (!is_done) return;
+    if (has_sources_ && std::ranges::any_of(replicas, &ReplicaFacts::exchanges_contents) &&
+        !mutants::restoration_not_awaited) {
+      if (!restores_since_) restores_since_ = now_;
+      if (now_ - *restores_since_ < kRestorationWait) return;
+    }
     if (has_sources_ && lacks_since_ && now_ - *lacks_since_ >= kShortBacklogRound &&
         rounds_ < kBacklogRoundsMax && !mutants::backlog_single_round) {
       ++rounds_;

@@ -6,7 +6,9 @@
 //
 // A returning node waits until each of its stores covers the first report of each connected peer.
 // The peers' later writes do not move that target, so the wait ends under load. A long wait builds
-// up a new backlog, and is therefore repeated a fixed number of times.
+// up a new backlog, and is therefore repeated a fixed number of times. The backlog can show that
+// one side has expired keys that the other has renewed. The node then also waits for their
+// restoration.
 //
 // After a partition, both sides lack writes, and only one of them may wait. The handshake carries a
 // Presence for that decision. The majority outranks a minority. Between minorities, the node that
@@ -104,6 +106,7 @@ class Backlog {
   Micros tolerated_until_ = 0;
   std::optional<Micros> lacks_since_;  // in this round
   int rounds_ = 1;
+  std::optional<Micros> restores_since_;
 };
 
 }  // namespace capstan::node

@@ -78,6 +78,7 @@ struct ReplicaFacts {
   std::vector<Peer> peers = {};
   bool retired = false;    // it no longer replicates
   bool corrupted = false;  // it replaces a corrupted backend, and has not been filled since
+  bool exchanges_contents = false;  // of keys that one side has renewed and another has expired
 };
 
 }  // namespace capstan::node

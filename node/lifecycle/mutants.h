@@ -28,6 +28,7 @@ CAPSTAN_NODE_MUTANT(outdated_keyspace_serves);  // keyspaces take writes during 
 CAPSTAN_NODE_MUTANT(former_replica_trusted);    // a replica that has left proves a peer outdated
 CAPSTAN_NODE_MUTANT(removed_member_rebuilds);   // a removed member is told that it lacks data
 CAPSTAN_NODE_MUTANT(unacknowledged_is_loss);    // a write that its origin never stored counts
+CAPSTAN_NODE_MUTANT(restoration_not_awaited);   // a node is ready before renewed keys are back
 CAPSTAN_NODE_MUTANT(backlog_ignored);           // the first report of a peer makes a node ready
 CAPSTAN_NODE_MUTANT(backlog_target_moves);      // a returning node waits for the latest report
 CAPSTAN_NODE_MUTANT(lost_link_ends_backlog);    // it is ready while its links reconnect

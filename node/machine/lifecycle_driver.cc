@@ -240,6 +240,7 @@ std::vector<ReplicaFacts> LifecycleDriver::replica_facts() const {
     facts.complete = engine.admission().serves() && standing != ap::Standing::kJoining &&
                      standing != ap::Standing::kRemoved;
     facts.corrupted = engine.filling();
+    facts.exchanges_contents = !facts.retired && engine.exchanges_contents();
     for (const ap::Engine::PeerClaim& peer : engine.peer_claims()) {
       facts.peers.push_back({peer.member, peer.synced, peer.disk, peer.vector});
     }

@@ -153,6 +153,9 @@ TEST_CASE("mutants: every broken rule of the replica is caught") {
       {&mutants::hidden_rows_skipped, expired_renewal_meets_later_window},
       {&mutants::contents_left_behind, renewing_node_is_removed},
       {&mutants::contents_left_behind, renewing_node_stops_gracefully},
+      {&mutants::large_key_sealed, [] { return expired_collection_is_refilled(2500); }},
+      {&mutants::claims_outlast_disk, [] { return renewing_disk_leaves(true); }},
+      {&mutants::claims_outlast_disk, [] { return renewing_disk_leaves(false); }},
   };
   for (const auto& row : directed) {
     INFO("directed schedule ", &row - directed);

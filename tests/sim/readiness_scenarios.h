@@ -420,4 +420,29 @@ inline std::string lost_disk_has_confirmed() {
   return outcome == Outcome::kOk && is_missed ? "a read misses an acknowledged write" : "";
 }
 
+// One side of a partition renews a key, and the other expires it. After the heal, node 2 gets its
+// backlog at once, but its own writes leave late.
+inline std::string renewed_key_is_restored_late(int renewing_node) {
+  QuietCluster world(Mode::kAp);
+  REQUIRE(world.insist(0, redis_command({"set", "k", "v", "px", "2000"})));
+  world.cluster.wait(500 * kMillisecond);
+  world.set_links(2, &Network::block);
+  REQUIRE(world.insist(renewing_node, redis_command({"persist", "k"})));
+  world.cluster.wait(8 * kSecond);
+  world.cluster.node(2).crash(false);
+  world.cluster.net->drop = [](int from, int, const node::PeerMessage& message) {
+    return from == 2 && QuietCluster::carries_ap_writes(message);
+  };
+  world.set_links(2, &Network::unblock);
+  world.cluster.node(2).start();
+  const auto is_ready = [&] { return world.cluster.node(2).machine()->ready(); };
+  if (world.cluster.within(5 * kSecond, is_ready)) return "the node is ready too early";
+  world.cluster.net->drop = nullptr;
+  if (!world.cluster.within(15 * kSecond, is_ready)) return "the node stays unready";
+  if (!world.has_key(2, "k")) return "the ready node lacks the key";
+  world.replace_disk(renewing_node);
+  world.cluster.wait(5 * kSecond);
+  return world.has_key(1, "k") ? "" : "the key has left with the disk";
+}
+
 }  // namespace capstan::sim

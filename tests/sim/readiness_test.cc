@@ -95,6 +95,10 @@ TEST_CASE("readiness: a dead member is replaced in either order without a loss o
   }
 }
 
+TEST_CASE("readiness: a returning node waits until renewed keys are restored") {
+  for (const int renewing : {0, 2}) CHECK(renewed_key_is_restored_late(renewing) == "");
+}
+
 TEST_CASE("readiness: quorums overlap after hidden joins, and after a recovery by a quorum") {
   CHECK(joins_are_hidden_from_a_quorum() == "");
   CHECK(lost_disk_has_confirmed() == "");

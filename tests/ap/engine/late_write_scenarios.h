@@ -152,18 +152,22 @@ inline std::string crash_while_late_addition_merges() {
     world.run(5 * kSecondTicks);
     world.cut({{1}, {0, 2}});
     world.hold_checkpoints(1, true);
-    const std::size_t records = world.back_up(1).log.size() + kept;
+    const auto before = world.back_up(1);
+    const std::size_t records = before.log.size() + kept;
     REQUIRE(store.import(world, 1) == Reason::kNone);
     REQUIRE(redis(world, 1, "rw.add k m") == "1");
     world.crash(1);
     auto disk = world.back_up(1);
     const bool is_complete = records == disk.log.size();
     disk.log.resize(records);
+    disk.base = before.base;  // a held checkpoint can have reached the backend
     world.restore(1, disk);
-    world.heal();
     world.start(1);
     world.run(3 * kSecondTicks);
-    if ((redis(world, 2, "rw.has k m") == "1") != is_complete) {
+    const std::string isolated = redis(world, 1, "rw.has k m");  // the peers would discard it too
+    world.heal();
+    world.run(3 * kSecondTicks);
+    if (isolated != (is_complete ? "1" : "0") || redis(world, 2, "rw.has k m") != isolated) {
       return "the set is wrong after " + std::to_string(kept) + " records";
     }
     if (is_complete) return "";

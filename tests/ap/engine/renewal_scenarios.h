@@ -481,4 +481,55 @@ inline std::string renewing_node_departs(bool is_removed) {
 inline std::string renewing_node_is_removed() { return renewing_node_departs(true); }
 inline std::string renewing_node_stops_gracefully() { return renewing_node_departs(false); }
 
+// A client fills a collection again just after its deadline, on a healthy cluster.
+inline std::string expired_collection_is_refilled(int members) {
+  EngineWorld world(3);
+  std::string fill = "sadd s";
+  for (int i = 0; i < members; ++i) fill += " " + std::to_string(i);
+  redis(world, 0, fill + "; pexpire s 500");
+  while (redis(world, 0, "scard s") != "0") world.run(1);
+  redis(world, 0, fill);
+  for (int tick = 0; tick < 2 * kSecondTicks; ++tick, world.run(1)) {
+    if (redis(world, 0, "scard s") != std::to_string(members)) return "the new members vanish";
+  }
+  return "";
+}
+
+// Node 2 restores a renewed key on node 1, and is then removed or loses its disk. Node 0 learns of
+// that before it gets the renewal.
+inline std::string renewing_disk_leaves(bool is_removed) {
+  EngineWorld world(3);
+  redis(world, 0, "hset s user ann; expire s 1");
+  world.run(50);
+  world.cut({{0, 1}, {2}});
+  redis(world, 2, "expire s 3600");
+  world.run(4 * kSecondTicks);
+  world.cut({{0}, {1, 2}});
+  world.run(3 * kSecondTicks);
+  if (redis(world, 1, "hgetall s") != "user ann") return "the key is not restored";
+  if (is_removed) {
+    world.submit(1, MemberChangeRequest{.action = MemberChangeRequest::Action::kRemove,
+                                        .member = EngineWorld::id(2)});
+    world.run(3 * kSecondTicks);
+  }
+  world.crash(2);
+  if (is_removed) {
+    world.exhaust_wal(0, true);
+    world.heal();
+    world.run(2 * kSecondTicks);
+    if (world.engine(0).peer_claims().size() != 1) return "the node does not leave";
+  }
+  world.cut({{0, 2}, {1}});
+  if (!is_removed) {
+    world.wipe(2);
+    world.start(2);
+  }
+  world.run(kSecondTicks);
+  world.exhaust_wal(0, false);
+  world.run(8 * kSecondTicks);
+  world.heal();
+  world.run(4 * kSecondTicks);
+  return redis(world, 0, "hgetall s") == "user ann" ? "" : "the expiry has become final";
+}
+
 }  // namespace capstan::ap::test

@@ -208,6 +208,11 @@ TEST_CASE("ap renewal: every type keeps its contents, and an unrenewed key start
   }
 }
 
+TEST_CASE("renewal: a collection that is filled again after its deadline stays visible") {
+  for (const int members : {10, 300, 600, 2500})
+    CHECK(expired_collection_is_refilled(members) == "");
+}
+
 TEST_CASE("ap renewal: directed scenarios") {
   CHECK(write_follows_missed_renewal() == "");
   CHECK(delete_follows_missed_renewal() == "");
@@ -232,6 +237,8 @@ TEST_CASE("ap renewal: directed scenarios") {
   CHECK(suspended_ttl_is_salvaged() == "");
   CHECK(expired_renewal_meets_later_window() == "");
   CHECK(renewing_node_is_removed() == "");
+  CHECK(renewing_disk_leaves(true) == "");
+  CHECK(renewing_disk_leaves(false) == "");
   CHECK(renewing_node_stops_gracefully() == "");
 }
 
