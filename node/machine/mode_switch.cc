@@ -255,7 +255,10 @@ bool ModeSwitch::carry(const KeyspaceRule& rule) {
       .source = *engine_,
       .deadline_min = log_.mvcc().clock().absolute() ? -kNever : 0};
   const bool only_changes = carried_.stage == Carried::Stage::kChanges;
-  if (!only_changes) {
+  if (carried_.batches == 0 && !mutants::carry_before_claim) {
+    // The first batch is empty. Once it is applied, the rows of all earlier leaders are visible
+    // here, and a later batch of theirs makes the log refuse the next one from this member.
+  } else if (!only_changes) {
     scan(batch, rule);
   } else {
     for (const std::string& row : engine_->take_changed()) {

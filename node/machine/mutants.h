@@ -77,6 +77,11 @@ CAPSTAN_NODE_MUTANT(default_level_ignored);    // a node that refuses the defaul
 CAPSTAN_NODE_MUTANT(uncounted_replica_ready);  // so is a replica that counts in no quorum yet
 CAPSTAN_NODE_MUTANT(upgrade_awaits_level);  // a level of a later cluster version keeps it unready
 
+CAPSTAN_NODE_MUTANT(carry_before_claim);  // a switch compares rows with an outdated state
+
+// Batches
+CAPSTAN_NODE_MUTANT(batch_read_unconfirmed);  // CP reads run without a read round
+
 // The conflict log
 CAPSTAN_NODE_MUTANT(conflicts_not_archived);  // a switch to CP mode discards it
 CAPSTAN_NODE_MUTANT(late_writes_unlisted);    // it omits the writes of a store that is set aside
