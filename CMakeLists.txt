@@ -98,6 +98,7 @@ if(CMAKE_CXX_COMPILER_ID STREQUAL "GNU" AND CMAKE_UNITY_BUILD AND NOT CAPSTAN_SA
   # GCC's default inlining budget for a unit runs out before it covers the write path.
   target_compile_options(capstan_ap PRIVATE --param=inline-unit-growth=200)
   target_compile_options(capstan_cp PRIVATE --param=inline-unit-growth=200)
+  target_compile_options(capstan_datatypes PRIVATE --param=inline-unit-growth=200)
 endif()
 
 foreach(layer core datatypes engine cp ap)

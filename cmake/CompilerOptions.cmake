@@ -12,6 +12,9 @@ endif()
 # multiplication with an addition and make char unsigned.
 add_compile_options(-ffp-contract=off -fsigned-char)
 
+# A request calls memcpy and the allocator hundreds of times. This saves a jump in each call.
+add_compile_options(-fno-plt)
+
 # CAPSTAN_ASSERT ignores NDEBUG, so assertions are active in every build type.
 set(CMAKE_CXX_FLAGS_RELEASE "-O2")
 set(CMAKE_CXX_FLAGS_RELWITHDEBINFO "-O2 -g1")

@@ -35,16 +35,19 @@ class HyperLogLog {
     return {hash % kRegisters, static_cast<std::uint8_t>(std::min(zeros + 1, kRankMax))};
   }
 
-  void raise(std::size_t index, std::uint8_t to) { ranks_[index] = std::max(ranks_[index], to); }
+  void raise(std::size_t index, std::uint8_t to) {
+    if (to <= ranks_[index]) return;
+    --with_rank_[std::min<unsigned>(ranks_[index], kRankMax)];
+    ++with_rank_[std::min<unsigned>(to, kRankMax)];
+    ranks_[index] = to;
+  }
   std::uint8_t rank(std::size_t index) const { return ranks_[index]; }
 
   std::int64_t estimate() const {
-    std::array<double, kRankMax + 1> with{};
-    for (const std::uint8_t rank : ranks_) ++with[std::min<unsigned>(rank, kRankMax)];
     constexpr double kCount = kRegisters;
-    double z = kCount * tau((kCount - with[kRankMax]) / kCount);
-    for (unsigned rank = kRankMax - 1; rank >= 1; --rank) z = (z + with[rank]) * 0.5;
-    z += kCount * sigma(with[0] / kCount);
+    double z = kCount * tau((kCount - with_rank_[kRankMax]) / kCount);
+    for (unsigned rank = kRankMax - 1; rank >= 1; --rank) z = (z + with_rank_[rank]) * 0.5;
+    z += kCount * sigma(with_rank_[0] / kCount);
     constexpr double kAlpha = 0.721347520444481703680;  // 1 / (2 ln 2)
     const double count = kAlpha * kCount * kCount / z;
     return count < 0x1p63 ? std::llround(count) : INT64_MAX;  // overflow depends on the CPU
@@ -76,6 +79,7 @@ class HyperLogLog {
   }
 
   std::vector<std::uint8_t> ranks_ = std::vector<std::uint8_t>(kRegisters);
+  std::array<std::uint32_t, kRankMax + 1> with_rank_{kRegisters};  // counts of registers
 };
 
 }  // namespace capstan

@@ -9,6 +9,7 @@
 
 #include "core/util/check.h"
 #include "core/util/coding.h"
+#include "core/util/concat.h"
 
 namespace capstan {
 namespace {
@@ -70,7 +71,9 @@ bool is_leaf_node(ByteView node) { return node.front() == kLeafNode; }
 }
 
 std::vector<NodeEntry> node_entries(ByteView node) {
+  constexpr std::size_t kUsualEntries = 64;
   std::vector<NodeEntry> entries;
+  entries.reserve(kUsualEntries);
   for (std::size_t at = kNodeHeaderBytes; at < node.size(); at = entries.back().end) {
     entries.push_back(node_entry_at(node, at));
   }
@@ -208,9 +211,9 @@ void CountedTree::walk(const Table& table, std::size_t skip, bool backwards,
 }
 
 std::string CountedTree::row_of(std::uint64_t node) const {
-  std::string row = prefix_;
-  put_varint(row, node);
-  return row;
+  std::string number;
+  put_varint(number, node);
+  return concat(prefix_, number);
 }
 
 std::string CountedTree::load(const Table& table, std::uint64_t node) const {

@@ -4,6 +4,7 @@
 #include <exception>
 #include <utility>
 
+#include "datatypes/batch_read.h"
 #include "datatypes/expiry.h"
 
 namespace capstan {
@@ -64,7 +65,7 @@ class MeteredStore final : public DataStore {
   }
   void scan_index(Space space, ByteView from, ByteView to, bool backwards,
                   const Visitor& visit) const override {
-    begin_scan(from, to);
+    begin_scan(from, to, space);
     store_.scan_index(space, from, to, backwards, [&](ByteView name, ByteView value) {
       return budget_.read(kElementCost + name.size()) && visit(name, value);
     });
@@ -133,7 +134,8 @@ class MeteredStore final : public DataStore {
     if (!within && open_scans_ == 0) throw OverBudget();
   }
   // Returns how many bytes of each name are not held.
-  std::size_t begin_scan(ByteView from, ByteView to) const {
+  std::size_t begin_scan(ByteView from, ByteView to, std::optional<Space> index = {}) const {
+    if (const BatchRead* read = context().batch_read) read->before_scan(*this, index);
     charge_work(2 * kLookupCost + from.size());
     ++open_scans_;
     const ByteView head = from.substr(0, kFreePrefixBytes);

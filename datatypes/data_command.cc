@@ -357,12 +357,12 @@ DataResult hkeys(DataStore& store, const Args& args) {
 DataResult values_of(DataStore& store, const Args& args, bool with_names) {
   const Elements hash(store, args[1], DataType::kHash);
   if (!hash.usable()) return wrong_type();
-  VectorBuilder<DataResult> all;
+  StringArray all(store);
   hash.each([&](ByteView field, ByteView value) {
-    if (with_names) all.push_back({std::string(field)});
-    all.push_back({std::string(value)});
+    if (with_names) all.add(field);
+    all.add(value);
   });
-  return {all.take()};
+  return all.take();
 }
 DataResult hvals(DataStore& store, const Args& args) { return values_of(store, args, false); }
 DataResult hgetall(DataStore& store, const Args& args) { return values_of(store, args, true); }

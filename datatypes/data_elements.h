@@ -10,12 +10,14 @@
 #include <vector>
 
 #include "core/util/ascii.h"
+#include "core/util/concat.h"
 #include "core/util/limits.h"
 #include "core/util/sliced_containers.h"
 #include "datatypes/data_command.h"
 #include "datatypes/element.h"
 #include "datatypes/expiry.h"
 #include "datatypes/request_budget.h"
+#include "datatypes/string_array.h"
 #include "datatypes/type_index.h"
 
 namespace capstan::data {
@@ -57,7 +59,7 @@ inline std::optional<std::int64_t> integer(const std::string& text) {
   std::int64_t value = 0;
   const auto [end, problem] = std::from_chars(text.data(), text.data() + text.size(), value);
   if (problem != std::errc() || end != text.data() + text.size()) return std::nullopt;
-  return std::to_string(value) == text ? std::optional(value) : std::nullopt;
+  return text.size() > 1 && text[text[0] == '-' ? 1 : 0] == '0' ? std::nullopt : std::optional(value);
 }
 
 // In any case of letters; `word` is in lower case.
@@ -105,7 +107,13 @@ class Elements {
         generation_(generation),
         name_(collection_name(key, type, generation)) {}
 
-  std::size_t size() const { return tally_of(store_.table(), name_); }
+  std::size_t size() const { return size_in(store_.table()); }
+  // Charges nothing.
+  std::size_t size_in(const Table& table) const {
+    if (counted_at_ != table.changes()) size_ = tally_of(table, name_);
+    counted_at_ = table.changes();
+    return size_;
+  }
   // The key holds this type, or nothing. A cut may leave it with two types, one of each side: then
   // either is there for its own commands.
   bool usable() const {
@@ -116,7 +124,7 @@ class Elements {
       return other != type_ && sizes.of(store_.table(), other) > 0;
     });
   }
-  std::string at(const std::string& element) const { return name_ + element; }
+  std::string at(const std::string& element) const { return concat(name_, element); }
   const std::string& name() const { return name_; }
   bool can_hold(ByteView element) const {
     return fits_row_name(name_, element.size(), store_.context().allows_large_members());
@@ -145,6 +153,8 @@ class Elements {
   const DataType type_;
   const std::uint64_t generation_;
   const std::string name_;
+  mutable std::optional<std::uint64_t> counted_at_;  // Table::changes() for size_
+  mutable std::size_t size_ = 0;
 };
 
 // Would its name be too long under this key? What a client names itself was checked before.
@@ -170,9 +180,9 @@ inline DataResult has(DataStore& store, const Args& args, DataType type) {
 inline DataResult names_of(DataStore& store, const Args& args, DataType type) {
   const Elements elements(store, args[1], type);
   if (!elements.usable()) return wrong_type();
-  VectorBuilder<DataResult> all;
-  elements.each_name([&](ByteView name) { all.push_back({std::string(name)}); });
-  return {all.take()};
+  StringArray all(store);
+  elements.each_name([&](ByteView name) { all.add(name); });
+  return all.take();
 }
 inline DataResult remove(DataStore& store, const Args& args, DataType type) {
   const Elements elements(store, args[1], type);

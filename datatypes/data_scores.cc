@@ -85,13 +85,13 @@ std::vector<Found> by_place(const DataStore& store, const Elements& set, std::in
   return all;
 }
 
-DataResult told(const std::vector<Found>& all, bool with_scores) {
+DataResult told(std::vector<Found> all, bool with_scores) {
   std::vector<DataResult> out;
   out.reserve(all.size() * (with_scores ? 2 : 1));
-  for (const Found& found : all) {
+  for (Found& found : all) {
     SlicedTask::count_work();
-    out.push_back({found.element});
-    if (with_scores) out.push_back({found.score});
+    out.emplace_back().value.emplace<std::string>(std::move(found.element));
+    if (with_scores) out.emplace_back().value = found.score;
   }
   return {std::move(out)};
 }
@@ -185,9 +185,9 @@ DataResult pop(DataStore& store, const Args& args, bool backwards) {
   if (!count || *count < 0) return error("ERR value is out of range, must be positive");
   const Elements set = sorted(store, args);
   if (!set.usable()) return wrong_type();
-  const auto all = select(store, set, {}, backwards, 0, static_cast<std::size_t>(*count));
+  auto all = select(store, set, {}, backwards, 0, static_cast<std::size_t>(*count));
   removed(store, set, all);
-  return told(all, true);
+  return told(std::move(all), true);
 }
 
 }  // namespace

@@ -1,5 +1,6 @@
 #include "datatypes/data_sketch.h"
 
+#include "core/util/coding.h"
 #include "crdt/hyperloglog.h"
 #include "datatypes/element_rank.h"
 
@@ -21,6 +22,23 @@ void read_into(const DataStore& store, const Elements& sketch, HyperLogLog& regi
     registers.raise((std::size_t{byte(0)} << 8 | byte(1)) % kRegisters, byte(2));
     return true;
   });
+}
+
+// The charges do not depend on the cache, which differs between members.
+std::int64_t estimate_of(const DataStore& store, const Elements& sketch) {
+  RowCache& cache = store.unmetered().table().summaries();
+  if (const std::optional<ByteView> known = cache.find(sketch.name())) {
+    const auto estimate = static_cast<std::int64_t>(Reader(*known).u64());
+    ElementOrder(store, sketch).charge_each();
+    return estimate;
+  }
+  HyperLogLog registers;
+  read_into(store, sketch, registers);
+  const std::int64_t estimate = registers.estimate();
+  std::string bytes;
+  put_u64(bytes, static_cast<std::uint64_t>(estimate));
+  cache.store(sketch.name(), bytes);
+  return estimate;
 }
 
 // Raises a register; true if it was lower. What is below goes.
@@ -56,13 +74,14 @@ DataResult pfadd(DataStore& store, const Args& args) {
 
 DataResult pfcount(DataStore& store, const Args& args) {
   store.charge_work(kRegisters);
-  HyperLogLog registers;
+  std::optional<HyperLogLog> registers;
   for (std::size_t i = 1; i < args.size(); ++i) {
     const Elements sketch(store, args[i], DataType::kSketch);
     if (!sketch.usable()) return wrong_type();
-    read_into(store, sketch, registers);
+    if (args.size() == 2) return {estimate_of(store, sketch)};
+    read_into(store, sketch, registers ? *registers : registers.emplace());
   }
-  return {registers.estimate()};
+  return {registers->estimate()};
 }
 
 DataResult pfmerge(DataStore& store, const Args& args) {

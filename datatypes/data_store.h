@@ -21,6 +21,8 @@
 
 namespace capstan {
 
+class BatchRead;  // datatypes/batch_read.h
+
 class DataContext {
  public:
   virtual ~DataContext() = default;
@@ -65,6 +67,8 @@ class DataContext {
   virtual void retired(const std::string& /*key*/, bool /*expired*/) {}
   // Names the keyspace event of the list rows that change next. Empty: it follows from each row.
   virtual void name_list_event(std::string_view /*event*/) {}
+
+  const BatchRead* batch_read = nullptr;  // set while the command runs as one
 };
 
 // A row is a plain key or an element (datatypes/element.h).

@@ -25,6 +25,8 @@
 
 #include "core/util/check.h"
 #include "core/util/coding.h"
+#include "core/util/concat.h"
+#include "core/util/sliced_task.h"
 #include "datatypes/databases.h"
 #include "datatypes/index_batch.h"
 #include "datatypes/redelivery.h"
@@ -61,8 +63,10 @@ bool is_clients(ByteView collection) {
 }
 
 std::uint64_t read(const Table& table, ByteView key) {
-  const auto row = table.get(Space::kTally, key);
-  return row ? Reader(*row).varint() : 0;
+  std::uint64_t count = 0;
+  table.show(Space::kTally, key, [&count](ByteView row) { count = Reader(row).varint(); });
+  SlicedTask::count_work(1 + key.size() / 1024);
+  return count;
 }
 
 // The count after it.
@@ -90,7 +94,7 @@ bool has_members(ByteView collection) {
   return type == DataType::kHash || type == DataType::kSet || type == DataType::kSortedSet;
 }
 
-std::string large_members_row(ByteView collection) { return std::string("w").append(collection); }
+std::string large_members_row(ByteView collection) { return concat("w", collection); }
 
 }  // namespace
 
@@ -102,13 +106,17 @@ std::string collections_from(ByteView key) {
 }
 
 std::string collection_name(ByteView key, DataType type, std::uint64_t generation) {
+  const char letter = static_cast<char>(type);
+  if (generation == 0 && !key.contains('\0')) {
+    return concat(kElementArea, key, kEnd, ByteView(&letter, 1));
+  }
   std::string name(kElementArea);
   put_name(name, key);
   if (generation != 0) {
     name += kGenerationMark;
     put_u64_be(name, generation);
   }
-  name += static_cast<char>(type);
+  name += letter;
   return name;
 }
 
@@ -214,10 +222,9 @@ std::optional<double> score_of(const std::string& text) {
 std::string order_name(ByteView collection, double score, ByteView element) {
   constexpr std::uint64_t kSign = std::uint64_t{1} << 63;
   const auto bits = std::bit_cast<std::uint64_t>(score);
-  std::string name(collection);
-  put_u64_be(name, (bits & kSign) != 0 ? ~bits : bits | kSign);
-  name += element;
-  return name;
+  const auto sortable = std::bit_cast<std::array<char, sizeof bits>>(
+      std::byteswap((bits & kSign) != 0 ? ~bits : bits | kSign));
+  return concat(collection, ByteView(sortable.data(), sortable.size()), element);
 }
 
 Ordered read_order(ByteView name, ByteView collection) {

@@ -7,6 +7,7 @@
 
 #include "core/util/check.h"
 #include "core/util/coding.h"
+#include "core/util/concat.h"
 #include "core/util/sliced_task.h"
 #include "datatypes/interim_ranks.h"
 #include "datatypes/rank_index.h"
@@ -20,9 +21,8 @@ constexpr std::size_t kKeysPerDescent = 64;
 // Reads sort keys from the rows of the elements.
 void scan_sort_keys(const DataStore& store, ByteView collection, const SortKeyRange& range,
                     bool backwards, const CountedTree::KeyVisitor& visit) {
-  const std::string from = std::string(collection) + range.from;
-  const std::string to =
-      range.to ? std::string(collection) + *range.to : end_of_collection(collection);
+  const std::string from = concat(collection, range.from);
+  const std::string to = range.to ? concat(collection, *range.to) : end_of_collection(collection);
   if (from >= to) return;
   const auto visit_row = [&](ByteView name) { return visit(name.substr(collection.size())); };
   if (static_cast<DataType>(collection.back()) == DataType::kSortedSet) {
@@ -47,14 +47,21 @@ ElementOrder::ElementOrder(const DataStore& store, const Elements& elements)
     : store_(store),
       table_(store.table()),
       collection_(elements.name()),
-      size_(tally_of(table_, collection_)) {
+      size_(elements.size_in(table_)) {
   if (size_ == 0) return;
   if (static_cast<DataType>(collection_.back()) == DataType::kList) {
     index_.emplace(std::in_place_type<ListIndex>, table_, collection_);
   } else {
     index_ = rank_index_of(table_, collection_);
   }
-  if (index_ || size_ < kRankIndexBuildSize) return;
+  if (index_) return;
+  if (const BatchRead* read = store.context().batch_read) {
+    const bool by_score = has_order(collection_);
+    read->before_scan(store, by_score ? std::optional(Space::kOrder) : std::nullopt);
+    store.charge_work(size_ * 4 * kLookupCost +
+                      large_member_weight(table_, collection_) * kKeyBytesMax);
+  }
+  if (size_ < kRankIndexBuildSize) return;
   table_.request_index(collection_);
   interim_ = InterimRanks::find(table_, collection_, size_, [this](const auto& visit) {
     scan_sort_keys(store_.unmetered(), collection_, {}, false, visit);
@@ -81,17 +88,23 @@ std::vector<std::string> ElementOrder::select(const SortKeyRange& range, bool ba
   charge_seek();
   std::vector<std::string> keys;
   if (limit == 0) return keys;
-  scan(range, backwards, skip, [&](ByteView key) {
+  keys.reserve(std::min(limit, kKeysPerDescent));
+  const auto keep = [&](ByteView key) {
     charge_key(key);
     keys.emplace_back(key);
     return keys.size() < limit;
-  });
+  };
+  scan(range, backwards, skip, std::cref(keep));
   return keys;
 }
 
-void ElementOrder::each(const CountedTree::KeyVisitor& visit) const {
+void ElementOrder::charge_each() const {
   charge_seek();
   store_.charge_work(size_ * (kElementCost + collection_.size()));
+}
+
+void ElementOrder::each(const CountedTree::KeyVisitor& visit) const {
+  charge_each();
   scan({}, false, 0, visit);
 }
 
@@ -135,8 +148,9 @@ void ElementOrder::scan(const SortKeyRange& range, bool backwards, std::size_t s
     std::size_t left = end - begin - skip;
     skip += backwards ? size_ - end : begin;
     const auto within = [&](ByteView key) { return visit(key) && --left > 0; };
-    std::visit([&](const auto& keys) { keys.walk(index_rows(), skip, backwards, within); },
-               *index_);
+    std::visit(
+        [&](const auto& keys) { keys.walk(index_rows(), skip, backwards, std::cref(within)); },
+        *index_);
     return;
   }
   // An exceeded budget throws, and an exception must not pass through an engine's scan.
@@ -165,9 +179,10 @@ void ElementOrder::charge_key(ByteView key) const {
 
 std::string element_at(const DataStore& store, const Elements& elements, std::size_t index) {
   std::string element;
-  store.transiently([&] {
+  const auto find = [&] {
     element = std::move(ElementOrder(store, elements).select({}, false, index, 1).at(0));
-  });
+  };
+  store.transiently(std::cref(find));
   return element;
 }
 

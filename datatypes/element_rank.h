@@ -30,7 +30,8 @@ inline constexpr std::size_t kScoreBytes = 8;
 // The least sort key that is greater than all those with this score.
 std::string end_of_score(double score);
 
-// The sort keys of one collection. The object is valid until the collection changes.
+// The sort keys of one collection. The object is valid until the collection changes, and must not
+// outlive `elements`.
 class ElementOrder {
  public:
   ElementOrder(const DataStore& store, const Elements& elements);
@@ -42,6 +43,8 @@ class ElementOrder {
                                   std::size_t limit) const;
   // Visits every key, and charges no memory. The visitor must not use the store.
   void each(const CountedTree::KeyVisitor& visit) const;
+  // Charges as each() does, for a caller that has kept its result.
+  void charge_each() const;
   // Returns the key at each rank. The ranks may repeat, and must be less than the size.
   std::vector<std::string> at(std::span<const std::size_t> ranks) const;
 
@@ -60,7 +63,7 @@ class ElementOrder {
 
   const DataStore& store_;
   const Table& table_;
-  std::string collection_;
+  const std::string& collection_;
   std::size_t size_;
   std::optional<Index> index_;
   std::shared_ptr<const Table> interim_;

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "core/util/concat.h"
 #include "core/util/limits.h"
 #include "datatypes/element.h"
 
@@ -14,11 +15,7 @@ ByteView expiry_set() {
 }
 
 std::string expiry_name(ByteView key) {
-  const ByteView set = expiry_set();
-  std::string name(set.size() + key.size(), '\0');
-  set.copy(name.data(), set.size());
-  key.copy(name.data() + set.size(), key.size());
-  return name;
+  return concat(expiry_set(), key);
 }
 
 bool is_expiry(ByteView name) { return name.starts_with(expiry_set()); }

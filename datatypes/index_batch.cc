@@ -4,6 +4,7 @@
 #include <array>
 #include <span>
 
+#include "core/util/concat.h"
 #include "datatypes/element.h"
 #include "datatypes/rank_index.h"
 
@@ -24,9 +25,9 @@ void IndexBatch::add(Table& table, ByteView collection, ByteView element,
   }
   const auto add_entry = [&](const std::string& value, bool inserts) {
     const std::size_t offset = names_.size();
-    names_.append(collection);
-    if (by_score) names_.append(order_name({}, score_of(value).value_or(0)));
-    names_.append(element);
+    const std::string score =
+        by_score ? order_name({}, score_of(value).value_or(0)) : std::string();
+    append_all(names_, collection, score, element);
     entries_.push_back({offset, names_.size() - offset, inserts});
   };
   if (was) add_entry(*was, false);

@@ -91,7 +91,7 @@ DataResult lrange(DataStore& store, const Args& args) {
   const ListRows list(store, args[1]);
   if (!list.usable()) return wrong_type();
   const Slice slice = resolve_range(*start, *stop, list.size());
-  return {list.values(slice.first, slice.count)};
+  return list.values(slice.first, slice.count);
 }
 
 struct Search {

@@ -6,6 +6,7 @@
 
 #include "core/util/check.h"
 #include "core/util/coding.h"
+#include "core/util/concat.h"
 #include "datatypes/element.h"
 #include "datatypes/rank_index.h"
 #include "datatypes/type_index.h"
@@ -45,14 +46,14 @@ bool ListIndex::End::apply(const CountedTree::Edit& edit, std::size_t depth) {
   return false;
 }
 
-ListIndex::ListIndex(const Table& table, ByteView collection) : row_("e") {
-  table.show(Space::kTally, row_.append(collection), [this](ByteView bytes) {
+ListIndex::ListIndex(const Table& table, ByteView collection) : row_(concat("e", collection)) {
+  table.show(Space::kTally, row_, [this](ByteView bytes) {
     Reader in(bytes);
     stored_ = true;
     in_tree_ = in.varint();
     for (End* end : {&head_, &tail_}) {
       end->count = in.varint();
-      end->keys = in.bytes();
+      append_all(end->keys, in.bytes());
     }
     CAPSTAN_ASSERT(in.done());
   });

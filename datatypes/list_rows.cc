@@ -6,7 +6,6 @@
 
 #include "core/util/check.h"
 #include "core/util/limits.h"
-#include "core/util/sliced_containers.h"
 #include "datatypes/element_rank.h"
 
 namespace capstan::data {
@@ -28,7 +27,8 @@ std::string ListRows::value_at(const std::string& position) const {
 
 std::vector<std::string> ListRows::positions(std::size_t first, std::size_t count) const {
   if (count == 0) return {};
-  std::vector<std::string> all{position_at(first)};
+  std::vector<std::string> all;
+  all.push_back(position_at(first));
   if (count == 1) return all;
   store_.names(rows_.at(all.front()) + '\0', rows_.end(), [&](ByteView name) {
     all.emplace_back(name.substr(rows_.name().size()));
@@ -37,12 +37,12 @@ std::vector<std::string> ListRows::positions(std::size_t first, std::size_t coun
   return all;
 }
 
-std::vector<DataResult> ListRows::values(std::size_t first, std::size_t count) const {
-  if (count == 0) return {};
-  VectorBuilder<DataResult> all;
+DataResult ListRows::values(std::size_t first, std::size_t count) const {
+  StringArray all(store_);
+  if (count == 0) return all.take();
   store_.scan(rows_.at(position_at(first)), rows_.end(), [&](ByteView, ByteView value) {
-    all.push_back({std::string(value)});
-    return all.size() < count;
+    all.add(value);
+    return --count > 0;
   });
   return all.take();
 }

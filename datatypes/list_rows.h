@@ -34,7 +34,7 @@ class ListRows {
   std::string value_at(const std::string& position) const;
   // The positions or the values of `count` rows. Requires first + count <= size().
   std::vector<std::string> positions(std::size_t first, std::size_t count) const;
-  std::vector<DataResult> values(std::size_t first, std::size_t count) const;
+  DataResult values(std::size_t first, std::size_t count) const;
   // Visits up to `count` rows, starting at the end `from`.
   // The rows are not charged as memory, so a visitor must charge what it keeps.
   void visit(End from, std::size_t count, const RowVisitor& visitor) const;

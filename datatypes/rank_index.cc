@@ -4,6 +4,7 @@
 #include <utility>
 #include <vector>
 
+#include "core/util/concat.h"
 #include "datatypes/element.h"
 #include "datatypes/interim_ranks.h"
 #include "datatypes/list_index.h"
@@ -36,9 +37,7 @@ bool gets_index_when_large(ByteView collection) {
          type == DataType::kSketch;
 }
 
-std::string rank_build_row(ByteView collection) {
-  return std::string(kRankBuildPrefix).append(collection);
-}
+std::string rank_build_row(ByteView collection) { return concat(kRankBuildPrefix, collection); }
 
 void schedule_rank_build(Table& table, ByteView collection) {
   table.put(Space::kTally, rank_build_row(collection), {});
@@ -48,7 +47,7 @@ void schedule_rank_build(Table& table, ByteView collection) {
 }  // namespace
 
 CountedTree rank_tree(ByteView collection) {
-  return CountedTree(std::string(kRankTreePrefix).append(collection));
+  return CountedTree(concat(kRankTreePrefix, collection));
 }
 
 std::optional<CountedTree> rank_index_of(const Table& table, ByteView collection) {
@@ -64,6 +63,7 @@ void update_rank_index(Table& table, ByteView collection,
   if (type_of_collection(collection) == DataType::kList) {
     return ListIndex(table, collection).apply(table, edits);
   }
+  table.summaries().erase(collection);
   InterimRanks::update(table, collection, edits);
   if (!gets_index_when_large(collection)) return;
   const std::size_t size = tally_of(table, collection);

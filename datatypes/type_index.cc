@@ -1,4 +1,5 @@
 #include "datatypes/type_index.h"
+#include "core/util/concat.h"
 
 #include <algorithm>
 #include <cstddef>
@@ -26,7 +27,7 @@ bool has_version_4_indexes(const Table& table) {
 }
 
 std::string type_index_row(ByteView collection) {
-  return std::string("k").append(collection.substr(0, collection.size() - 1));
+  return concat("k", collection.substr(0, collection.size() - 1));
 }
 
 bool build_type_index(Table& table) {

@@ -11,7 +11,13 @@
 namespace capstan {
 
 bool is_batchable(const DataCommand& command) {
-  return command.first_key == 1 && command.last_key == 1 && is_short_command(command.name);
+  return command.first_key == 1 && command.run != nullptr &&
+         (command.kind == DataCommand::Kind::kReads || command.name == "del.some" ||
+          is_short_command({{std::string(command.name), "key"}}));
+}
+
+bool has_batch_form(int last_key, std::size_t arguments) {
+  return last_key == 1 ? arguments <= kShortArgumentsMax : arguments == 2;
 }
 
 std::optional<std::size_t> CommandCheck::accept(const BorrowedCommand& command,
@@ -22,13 +28,16 @@ std::optional<std::size_t> CommandCheck::accept(const BorrowedCommand& command,
   std::size_t bytes = 0;
   for (const ByteView argument : command.args) bytes += argument.size();
   if (bytes > std::min<std::size_t>(kCommandBytesMax, limits_.request_bytes) ||
-      command.args.size() > kShortArgumentsMax ||
       (!rules.only_own() && &rules.of(command.key()) != &rule_)) {
     return std::nullopt;
   }
   std::optional<KeyType> type;
   if (command.kind == kPut) type = KeyType::kString;
   if (command.kind == kData) {
+    if (command.data->since > version_ ||
+        !has_batch_form(command.data->last_key, command.args.size())) {
+      return std::nullopt;
+    }
     data.args.resize(command.args.size());
     if (data.args[0] != command.data->name) data.args[0] = command.data->name;
     std::ranges::copy(command.args.subspan(1), data.args.begin() + 1);

@@ -14,8 +14,11 @@
 
 namespace capstan {
 
-// Whether the command is short (engine/request_cost.h) and has one key, its first argument.
+// Whether some forms of the command can run in a batch: it only reads, or it is short
+// (engine/request_cost.h).
 bool is_batchable(const DataCommand& command);
+// Whether a form with so many arguments names exactly one key, and has few others.
+bool has_batch_form(int last_key, std::size_t arguments);
 
 class CommandCheck {
  public:
@@ -24,8 +27,12 @@ class CommandCheck {
 
   // `rule` belongs to `catalog`, which outlives the check.
   CommandCheck(const Catalog& catalog, const KeyspaceRule& rule, std::optional<Principal> caller,
-               InputLimits limits)
-      : catalog_(catalog), rule_(rule), caller_(std::move(caller)), limits_(limits) {}
+               InputLimits limits, ClusterVersion version)
+      : catalog_(catalog),
+        rule_(rule),
+        caller_(std::move(caller)),
+        limits_(limits),
+        version_(version) {}
 
   // Returns the size of the command if it may run. Copies a data command into `data`, whose memory
   // it reuses.
@@ -38,6 +45,7 @@ class CommandCheck {
   const KeyspaceRule& rule_;
   std::optional<Principal> caller_;
   InputLimits limits_;
+  ClusterVersion version_;
 };
 
 }  // namespace capstan

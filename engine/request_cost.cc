@@ -16,6 +16,7 @@ constexpr std::uint64_t kReadsPerCost = 8;
 constexpr std::uint64_t kCostPerArgument = 512;
 constexpr std::uint64_t kReturnsValue = kRequestBytesMax;
 constexpr std::uint64_t kReadsValue = kRequestBytesMax / kReadsPerCost;
+constexpr std::uint64_t kPopsMember = 2 * kMemberBytesMax;       // it is returned and erased
 constexpr std::uint64_t kDeletesChunk = std::uint64_t{3} << 20;  // see each_row_of_some()
 // The rows of a longer key may exceed the limit for stored keys.
 constexpr std::size_t kOrdinaryKeyBytes = kKeyBytesMax / 4;
@@ -24,7 +25,8 @@ constexpr std::size_t kOrdinaryKeyBytes = kKeyBytesMax / 4;
 struct PointCommand {
   std::string_view name;
   std::uint64_t base_cost = kReadsValue;
-  bool may_scan = false;  // a scan can first have to sort the memtable
+  bool may_scan = false;                 // a scan can first have to sort the memtable
+  std::size_t arguments_max = SIZE_MAX;  // a further argument is a count of elements
 };
 constexpr auto kPointCommands = std::to_array<PointCommand>({
     {"append", kReturnsValue},
@@ -39,6 +41,7 @@ constexpr auto kPointCommands = std::to_array<PointCommand>({
     {"getdel", kReturnsValue},
     {"getex", kReturnsValue},
     {"hdel"},
+    {"hexists"},
     {"hget", kReturnsValue},
     {"hincrby"},
     {"hincrbyfloat"},
@@ -46,38 +49,47 @@ constexpr auto kPointCommands = std::to_array<PointCommand>({
     {"hmset"},
     {"hset"},
     {"hsetnx"},
+    {"hstrlen"},
     {"incr"},
     {"incrby"},
     {"incrbyfloat"},
     {"llen"},
-    {"lpush", kReadsValue, true},
-    {"lpushx", kReadsValue, true},
+    {"lpop", kReturnsValue, false, 2},
+    {"lpush"},
+    {"lpushx"},
     {"max.set", kReadsValue, true},
     {"min.set", kReadsValue, true},
     {"persist"},
     {"pexpire"},
     {"pexpireat"},
+    {"pexpiretime"},
     {"pfadd", kReadsValue, true},
     {"pttl"},
-    {"rpush", kReadsValue, true},
-    {"rpushx", kReadsValue, true},
+    {"rpop", kReturnsValue, false, 2},
+    {"rpush"},
+    {"rpushx"},
     {"sadd"},
     {"scard"},
     {"set", kReturnsValue},
     {"setrange", kReturnsValue},
     {"sismember"},
+    {"spop", kPopsMember, true, 3},
     {"srem"},
+    {"type"},
     {"zadd"},
     {"zcard"},
     {"zincrby"},
+    {"zpopmax", kPopsMember, true, 2},
+    {"zpopmin", kPopsMember, true, 2},
     {"zrem"},
     {"zscore"},
 });
 static_assert(std::ranges::is_sorted(kPointCommands, {}, &PointCommand::name));
 
-const PointCommand* find_point_command(std::string_view name) {
+const PointCommand* find_point_command(const DataRequest& request) {
   static const NameIndex<PointCommand> index(kPointCommands);
-  return index.find(name);
+  const PointCommand* known = index.find(request.args[0]);
+  return known != nullptr && request.args.size() <= known->arguments_max ? known : nullptr;
 }
 
 std::uint64_t key_cost(ByteView key) {
@@ -107,7 +119,7 @@ struct OperationCost {
         cost += kReadsValue + 3 * key_cost(r.args[i]);
       return std::min(cost, kUnboundedCost);
     }
-    const PointCommand* known = find_point_command(name);
+    const PointCommand* known = find_point_command(r);
     if (known == nullptr) return kUnboundedCost;
     std::uint64_t cost = known->base_cost + r.args.size() * key_cost(r.args[1]);
     for (const std::string& arg : r.args) cost += 2 * arg.size();
@@ -162,9 +174,9 @@ std::uint64_t worst_case_cost(const DataRequest& request) { return OperationCost
 
 std::uint64_t worst_case_get_cost(ByteView key) { return key_cost(key) + kReturnsValue; }
 
-bool is_short_command(std::string_view name) {
-  const PointCommand* known = find_point_command(name);
-  return known != nullptr && !known->may_scan;
+bool is_short_command(const DataRequest& request) {
+  const PointCommand* known = find_point_command(request);
+  return known != nullptr && !known->may_scan && request.args.size() <= kShortArgumentsMax;
 }
 
 bool is_surely_within(std::uint64_t cost, const RequestLimits& limits) {

@@ -26,9 +26,9 @@ std::uint64_t worst_case_cost(const RequestBody& body);
 std::uint64_t worst_case_put_cost(ByteView key, ByteView value, bool uses_old_value);
 std::uint64_t worst_case_get_cost(ByteView key);
 
-// A short command reads and writes a few rows for each argument and scans none. With at most
-// kShortArgumentsMax arguments, it needs no job (core/util/sliced_task.h).
-bool is_short_command(std::string_view name);
+// A short command has at most kShortArgumentsMax arguments. It reads and writes a few rows for each
+// and scans none, so it needs no job (core/util/sliced_task.h).
+bool is_short_command(const DataRequest& request);
 inline constexpr std::size_t kShortArgumentsMax = 32;
 
 bool is_surely_within(std::uint64_t cost, const RequestLimits& limits);

@@ -8,10 +8,11 @@
 
 namespace capstan::ap {
 
-BatchRun::BatchRun(Engine& engine, const Caller& caller)
+BatchRun::BatchRun(Engine& engine, const Caller& caller, ConsistencyLevel read)
     : state_(*engine.state_),
       available_(state_.jobs.idle() && !state_.held.holds_connection_of(caller) &&
                  (!state_.replica.is_publishing() || mutants::batch_during_sync) &&
+                 (read <= ConsistencyLevel::kLocal || state_.replica.marks().awaited().empty()) &&
                  state_.access.knows_users() && !state_.access.refusal(false)) {}
 
 // Only the quota depends on the writes of the batch.
@@ -23,9 +24,9 @@ bool BatchRun::may_write() {
   return *writable_ && !state_.checkpointer.over_quota();
 }
 
-BatchRun::Effect BatchRun::run(const BorrowedCommand& command, const DataRequest& data,
-                               CommandBatch& results) {
-  if (!available_) return Effect::kDeclined;
+BatchEffect BatchRun::run(const BorrowedCommand& command, const DataRequest& data,
+                          CommandBatch& results) {
+  if (!available_) return BatchEffect::kDeclined;
   Requests& requests = state_.requests;
   bool ran = false;
   switch (command.kind) {
@@ -42,10 +43,11 @@ BatchRun::Effect BatchRun::run(const BorrowedCommand& command, const DataRequest
       break;
   }
   CAPSTAN_ASSERT(done_.wants.empty());  // the commands on bounded counters are not short
-  if (!std::exchange(done_.wrote, false)) return ran ? Effect::kUnchanged : Effect::kDeclined;
+  if (!std::exchange(done_.wrote, false))
+    return ran ? BatchEffect::kUnchanged : BatchEffect::kDeclined;
   CAPSTAN_ASSERT(ran);
   last_write_ = done_.last;
-  return Effect::kWrote;
+  return BatchEffect::kWrote;
 }
 
 Reply BatchRun::reply() const {

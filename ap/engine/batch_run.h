@@ -1,11 +1,10 @@
 // Runs the commands of one batch (core/api/command_batch.h) on an AP engine. It checks the state of
 // the engine once, and all writes of the batch share one pending reply.
 //
-// Invariants: a command runs only if Engine::submit() would run it at once and without a job.
+// Invariants: a command runs only if Engine::submit() would run it at once, and it needs no job.
 // Nothing else uses the engine while the object exists. If a command wrote, commit() follows.
 #pragma once
 
-#include <cstdint>
 #include <optional>
 
 #include "ap/engine/engine.h"
@@ -17,16 +16,14 @@ namespace capstan::ap {
 
 class BatchRun {
  public:
-  enum class Effect : std::uint8_t { kDeclined, kUnchanged, kWrote };
-
-  BatchRun(Engine& engine, const Caller& caller);
+  BatchRun(Engine& engine, const Caller& caller, ConsistencyLevel read);
   ~BatchRun() { CAPSTAN_ASSERT(!last_write_); }
   BatchRun(const BatchRun&) = delete;
   BatchRun& operator=(const BatchRun&) = delete;
 
   // The command has passed CommandCheck, which has filled `data`. Unless the command is declined,
   // `results` gets its result.
-  Effect run(const BorrowedCommand& command, const DataRequest& data, CommandBatch& results);
+  BatchEffect run(const BorrowedCommand& command, const DataRequest& data, CommandBatch& results);
 
   // The reply for the commands that did not write.
   Reply reply() const;

@@ -21,9 +21,8 @@ void ReplicaData::erase(const std::string& name) {
 }
 
 std::optional<Moment> ReplicaData::given_moment(const std::string& key) const {
-  const std::vector<Moment> times = applicable_moments(table_, key);
-  SlicedTask::count_work(1 + times.size());
-  return latest_expiry(times);
+  SlicedTask::count_work(2);
+  return replica_.expiry_of(key);
 }
 
 void ReplicaData::give(const std::string& key, std::int64_t ms, std::int64_t lease) {

@@ -51,7 +51,8 @@ class ReplicaData final : public EngineStore {
   void erase(const std::string& name) override;
   void scan(const std::string& from, const std::string& to, const Visitor& visit) const override {
     table_.scan_live_cells(from, to, is_tombstone, [&](ByteView name, ByteView bytes) {
-      return visit(name, text_of(decode_cell(bytes), name));
+      const std::optional<ByteView> value = register_value(bytes);
+      return value ? visit(name, *value) : visit(name, text_of(decode_cell(bytes), name));
     });
   }
   void names(const std::string& from, const std::string& to,

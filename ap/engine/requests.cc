@@ -413,9 +413,10 @@ DataResult Requests::run_command(const DataCommand& command, const DataRequest& 
 TxnResult Requests::txn(const TxnRequest& request, Executed& done) {
   TxnResult out;
   out.succeeded = true;
+  out.responses.reserve(request.success.size());
   for (const RequestOp& op : request.success) {
     if (!budget_.read(kLookupCost)) break;
-    ResponseOp response;
+    ResponseOp& response = out.responses.emplace_back();
     if (const auto* range_op = std::get_if<RangeRequest>(&op.op)) {
       response.result = range(*range_op);
     } else if (const auto* put_op = std::get_if<PutRequest>(&op.op)) {
@@ -430,7 +431,6 @@ TxnResult Requests::txn(const TxnRequest& request, Executed& done) {
           is_script(command) ? run_script(*data, done) : run_command(command, *data, done);
     }
     response.revision = replica_.revision();
-    out.responses.push_back(std::move(response));
   }
   return out;
 }

@@ -12,6 +12,7 @@
 #include "ap/engine/replica_data.h"
 #include "ap/engine/requests.h"
 #include "ap/wire/mutants.h"
+#include "datatypes/batch_read.h"
 #include "datatypes/data_elements.h"
 #include "engine/request_check.h"
 #include "engine/request_cost.h"
@@ -45,7 +46,7 @@ bool is_about_few_rows(const TxnRequest& txn) {
   return txn.success.size() <= kFewOperations &&
          std::ranges::all_of(txn.success, [](const RequestOp& op) {
            if (const auto* data = std::get_if<DataRequest>(&op.op)) {
-             return data->args.size() <= kShortArgumentsMax && is_short_command(data->args[0]);
+             return is_short_command(*data);
            }
            return std::holds_alternative<RangeRequest>(op.op) ||
                   std::holds_alternative<PutRequest>(op.op);
@@ -174,7 +175,8 @@ bool Requests::drops_collection(const TxnRequest& txn) const {
 }
 
 bool Requests::drops_collection(const DataCommand& command, const DataRequest& request) const {
-  const bool replaces = command.name == "set" || command.name.starts_with("pexpire");
+  const bool replaces = command.name == "set" || command.name == "pexpireat" ||
+                        (command.name == "pexpire" && replaces_key(command, request.args, 1));
   if (!replaces && !replica_.moments().any()) return false;
   bool drops = false;
   command.each_key(request.args, [&](const std::string& key) {
@@ -218,8 +220,7 @@ void Requests::end_write() {
   replica_.cut_if_large();
 }
 
-// ---- Commands of a batch, which run only if they need no budget
-// ----------------------------------
+// ---- Commands of a batch ------------------------------------------------------------------------
 
 bool Requests::try_get(ByteView key, CommandBatch& results) {
   if (!is_surely_within(worst_case_get_cost(key), limits_)) return false;
@@ -252,20 +253,29 @@ bool Requests::try_put(ByteView key, ByteView value, Executed& done) {
 
 bool Requests::try_command(const DataCommand& command, const DataRequest& request, Executed& done,
                            CommandBatch& results) {
-  if (!is_surely_within(worst_case_cost(request), limits_)) return false;
-  const bool writes = command.kind != DataCommand::Kind::kReads;
-  if (writes &&
-      (is_busy() || has_remains(command, request) || drops_collection(command, request))) {
+  const bool is_short = is_short_command(request);
+  if (command.kind == DataCommand::Kind::kReads) {
+    if (!is_short && table_.work() - work_before_turn_ > kTableWorkPerIteration) return false;
+    constexpr std::uint64_t kTombstonesMax = 16'384;  // a scan may have to step over all
+    ReplicaData store(replica_, table_, done);
+    const bool scans = replica_.tombstones() <= kTombstonesMax;
+    return BatchRead(store, scans ? std::optional(Space::kCell) : std::nullopt, results)
+        .run(request, limits_.at(replica_.cluster_version()), is_short);
+  }
+  // A delete scans only if its key holds a collection.
+  if (!is_surely_within(worst_case_cost(request), limits_) || is_busy() ||
+      (!is_short && holds_collection(request.args[1])) || has_remains(command, request) ||
+      drops_collection(command, request)) {
     return false;
   }
-  budget_ = writes ? RequestBudget() : RequestBudget(limits_);
+  budget_ = RequestBudget();
   may_find_remains_ = false;
-  const DataResult result = run_command(command, request, done);
+  DataResult result = run_command(command, request, done);
   if (budget_.exceeded()) return false;
-  if (writes) end_write();
+  end_write();
   for (const std::string& key : done.deleted) reclaimer_.deleted(key);
   done.deleted.clear();
-  results.data_result(result, done.wrote);
+  results.data_result(std::move(result), done.wrote);
   return true;
 }
 

@@ -26,12 +26,18 @@ struct BorrowedCommand {
   ByteView key() const { return args[1]; }
 };
 
+enum class BatchEffect : std::uint8_t { kDeclined, kUnchanged, kWrote };
+
 class CommandBatch {
  public:
   virtual ~CommandBatch() = default;
 
   // The levels that the client has set for all commands.
   virtual Consistency consistency() const { return {}; }
+  // Set if a linearizable read has succeeded on this node that began after all commands had
+  // arrived. It is the monotonic time of that beginning. CP mode runs only the reads of such a
+  // batch.
+  virtual std::optional<Micros> confirmed_at() const { return std::nullopt; }
 
   // Returns the first command without a result, or null at the end of the batch.
   virtual const BorrowedCommand* next() = 0;
@@ -40,7 +46,10 @@ class CommandBatch {
   // command that wrote must not reach the client before the answer of finish() confirms it.
   virtual void get_result(std::optional<ByteView> value) = 0;
   virtual void put_result() = 0;
-  virtual void data_result(const DataResult& result, bool wrote) = 0;
+  virtual void data_result(DataResult&& result, bool wrote) = 0;
+  // Offers a string of the array that the command returns (datatypes/string_array.h). The protocol
+  // takes all or none. It discards them if the command gets no result.
+  virtual bool encode_string(ByteView /*text*/) { return false; }
 
   // The node calls this once if any command ran. `reply` has no body, and applies to the commands
   // that did not write. The returned answer is null unless a command wrote. It gets the outcome of

@@ -551,6 +551,7 @@ Engine::~Engine() = default;
 
 void Engine::begin_turn(Now now) {
   state_->ctx.now = now;
+  state_->turn_start = state_->budget.mark();
   state_->ranges.begin_turn();
 }
 void Engine::receive(MemberId from, Message message) { state_->receive(from, std::move(message)); }

@@ -111,6 +111,7 @@ class Engine final : public capstan::Engine {
   void on_apply(std::function<void(const Entry&)> observer);
 
  private:
+  friend class BatchReads;
   struct State;
   std::unique_ptr<State> state_;
 };

@@ -114,6 +114,7 @@ struct Engine::State {
   Proposals proposals{ctx, quorum, leases, reconfiguration};
   AccessControl access{ctx};
   WorkBudget budget{table, config.request_limits};
+  WorkBudget::Mark turn_start;
   RangeScheduler ranges{ctx};
   CommitNotices notices{ctx};
   ReadQueue reads{ctx, quorum};

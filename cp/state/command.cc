@@ -30,6 +30,7 @@
 #include "cp/state/keyspace_parts.h"
 #include "datatypes/data_command.h"
 #include "datatypes/script_call.h"
+#include "engine/request_check.h"
 
 namespace capstan::cp {
 namespace {
@@ -352,8 +353,7 @@ std::string encode_command(const WriteId& id, ByteView request_id, const Request
                            const std::optional<RequestLimits>& limits,
                            const std::optional<std::vector<KeyRange>>& channels) {
   std::string out;
-  const auto* put = std::get_if<PutRequest>(&body);
-  if (put != nullptr) out.reserve(48 + request_id.size() + put->key.size() + put->value.size());
+  out.reserve(64 + request_id.size() + request_bytes(body));
   head_fields(Fields(out), id, request_id, who, knows);
   if (limits) put_limits(out, *limits, channels);
   constexpr std::type_identity<CommandBody> kCommands;

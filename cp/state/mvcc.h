@@ -53,6 +53,7 @@
 #include "cp/state/history.h"
 #include "cp/state/sweep_batch.h"
 #include "datatypes/expiry.h"
+#include "datatypes/index_batch.h"
 #include "datatypes/request_budget.h"
 #include "engine/key_events.h"
 
@@ -107,6 +108,8 @@ class Mvcc {
   void set_pinned_revision(std::function<Revision()> revision) { pinned_ = std::move(revision); }
   Revision pinned_revision() const { return pinned_ ? pinned_() : Revision{}; }
 
+  // Empty between two writes. It keeps its buffers.
+  IndexBatch& index_batch() { return index_batch_; }
   const LiveRows& live() const { return *live_; }
   const Table& table() const { return table_; }
   Table& table() { return table_; }
@@ -291,6 +294,7 @@ class Mvcc {
 
   Table& table_;
   std::unique_ptr<LiveRows> live_;
+  IndexBatch index_batch_;
   std::unique_ptr<KeyCounts> counts_;
   Revision upgraded_at_;
   // digest_at() of the upgrade or the compaction, whichever is later. Its row may be swept.

@@ -76,7 +76,9 @@ std::string MvccData::unique_name() const {
 
 std::optional<std::int64_t> MvccData::moment(const std::string& key) const {
   const std::optional<std::string> text = get(expiry_name(key));
-  return text ? std::optional(std::stoll(*text)) : std::nullopt;
+  if (!text) return std::nullopt;
+  const std::optional<std::int64_t> plain = data::integer(*text);
+  return plain ? *plain : std::stoll(*text);
 }
 
 void MvccData::set_moment(const std::string& key, std::int64_t moment) {
@@ -141,8 +143,9 @@ void MvccData::note_removal(const std::string& key) {
 bool MvccData::set_element(const std::string& name, const std::optional<std::string>& value,
                            How how) {
   const std::optional<std::string> was = mvcc_.set_element(name, value, has_order(name));
-  element_changed(mvcc_.table(), name, was, value,
+  element_changed(mvcc_.table(), mvcc_.index_batch(), name, was, value,
                   watched_revision(table(), name, next(mvcc_.facts().revision)));
+  mvcc_.index_batch().flush(mvcc_.table());
   if (is_expiry(name)) mvcc_.moments().changed(value);
   mvcc_.events().changed(table(), name, was.has_value(), how);
   return was.has_value();

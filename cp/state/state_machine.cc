@@ -49,6 +49,7 @@
 #include "core/util/hash.h"
 #include "cp/raft/mutants.h"
 #include "cp/state/access.h"
+#include "cp/state/mvcc_data.h"
 #include "cp/state/txn.h"
 #include "engine/request_traits.h"
 
@@ -415,6 +416,10 @@ std::optional<Refusal> StateMachine::read(const TxnRequest& request, TxnResult& 
   out = run.run();
   if (budget.effects().exceeded()) return budget.effects().refusal();
   return std::nullopt;
+}
+
+MvccData StateMachine::data_for_read(const RequestLimits& limits) {
+  return {mvcc_, leases_, true, limits.version_4};
 }
 
 std::optional<Refusal> StateMachine::read(const HashRequest& request, HashResult& out) const {

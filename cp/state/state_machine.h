@@ -25,6 +25,8 @@
 
 namespace capstan::cp {
 
+class MvccData;  // cp/state/mvcc_data.h
+
 inline constexpr std::uint64_t kRequestWindow = 65'536;
 
 // What one command did.
@@ -123,6 +125,7 @@ class StateMachine {
   // alarms and the keyspaces; and of which writes that was.
   std::uint64_t fingerprint() const;
   const Mvcc::Facts& facts() const { return mvcc_.facts(); }
+  MvccData data_for_read(const RequestLimits& limits);
   const Mvcc& mvcc() const { return mvcc_; }
   std::shared_ptr<Mvcc::Changed> note_changes() { return mvcc_.note_changes(); }
   KeyEvents& key_events() { return mvcc_.events(); }

@@ -286,9 +286,10 @@ TxnResult TxnRun::run() {
 TxnResult TxnRun::run(const TxnRequest& txn, std::size_t& step) {
   TxnResult result;
   result.succeeded = path_[step++];
+  result.responses.reserve(branch_of(txn, result.succeeded).size());
   for (const RequestOp& op : branch_of(txn, result.succeeded)) {
     if (budget_.effects().exceeded()) break;
-    ResponseOp response;
+    ResponseOp& response = result.responses.emplace_back();
     mvcc_.events().next_command();
     if (const auto* nested = std::get_if<TxnRequest>(&op.op)) {
       response.result = txn.in_order
@@ -307,7 +308,6 @@ TxnResult TxnRun::run(const TxnRequest& txn, std::size_t& step) {
       response.result = run(*data);
     }
     response.revision = mvcc_.revision();
-    result.responses.push_back(std::move(response));
   }
   return result;
 }

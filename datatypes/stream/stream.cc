@@ -17,6 +17,7 @@
 #include <utility>
 
 #include "core/util/check.h"
+#include "core/util/concat.h"
 
 namespace capstan::stream {
 
@@ -69,8 +70,9 @@ std::vector<Id> Stream::ids_under(const std::string& prefix, Range range, std::s
                                   bool backwards) const {
   std::vector<Id> found;
   if (limit == 0 || range.first > range.last) return found;
-  store_.scan_index(Space::kNow, prefix + range.first.bytes(), prefix + range.last.bytes() + '\0',
-                    backwards, [&](ByteView name, ByteView) {
+  store_.scan_index(Space::kNow, concat(prefix, range.first.bytes()),
+                    concat(prefix, range.last.bytes(), ByteView("\0", 1)), backwards,
+                    [&](ByteView name, ByteView) {
                       Reader in(name.substr(prefix.size()));
                       found.push_back(Id::read(in));
                       store_.charge_memory(kRowCost);
@@ -82,10 +84,15 @@ std::vector<Id> Stream::ids_under(const std::string& prefix, Range range, std::s
 Id Stream::first() const { return state_.length == 0 ? kMinId : ids({}, 1).at(0); }
 
 DataResult Stream::entry(Id id) const {
-  List out{{id.text()}, null_array()};
+  List out(2);
+  out[0].value = id.text();
+  out[1] = null_array();
   if (const std::optional<std::string> stored = store_.get(entry_row(id))) {
     List& fields = out[1].value.emplace<List>();
-    for (Reader in(*stored); in.left() > 0;) fields.push_back({std::string(in.bytes())});
+    fields.reserve(2);
+    for (Reader in(*stored); in.left() > 0;) {
+      fields.emplace_back().value.emplace<std::string>(in.bytes());
+    }
     store_.charge_memory(fields.size() * kElementCost);
   }
   return {std::move(out)};
@@ -93,6 +100,7 @@ DataResult Stream::entry(Id id) const {
 
 List Stream::entries(std::span<const Id> ids) const {
   List out;
+  out.reserve(ids.size());
   for (const Id id : ids) out.push_back(entry(id));
   return out;
 }

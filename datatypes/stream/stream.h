@@ -63,7 +63,7 @@ class Stream {
   std::int64_t now() const;  // Unix time in ms
 
  private:
-  std::string entry_row(Id id) const { return row('e' + id.bytes()); }
+  std::string entry_row(Id id) const { return concat(rows_.name(), "e", id.bytes()); }
 
   DataStore& store_;
   const data::Elements rows_;

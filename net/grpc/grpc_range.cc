@@ -54,6 +54,9 @@ void GrpcRange::measure(RangeStream::Slice& slice, std::string& out) {
 }
 
 void GrpcRange::send(RangeStream::Slice& slice, std::string& out) {
+  std::size_t bytes = out.size();
+  for (const KeyValue& kv : slice.kvs) bytes += range_row_bytes(kv, kv.value.size());
+  out.reserve(bytes);
   for (KeyValue& kv : slice.kvs) append_range_row(kv, out);
   if (!slice.last) return;
   out += range_tail(slice.more, slice.count);

@@ -8,9 +8,20 @@
 #include "core/storage/memtable.h"
 #include "core/util/check.h"
 #include "datatypes/data_command.h"
+#include "engine/command_check.h"
 #include "net/resp/resp_data.h"
 
 namespace capstan::net {
+namespace {
+
+bool can_borrow(const RespCommand* command, const RespRequest& request) {
+  const std::size_t arguments = request.args().size();
+  return command != nullptr && command->borrowed && command->fits(arguments) &&
+         has_batch_form(command->last_key, arguments) &&
+         request.size() <= CommandCheck::kCommandBytesMax;
+}
+
+}  // namespace
 
 // The replies that assume that the writes become durable.
 struct RespSession::Batch::Writes {
@@ -46,17 +57,52 @@ struct RespSession::Batch::Writes {
 
 RespSession::Batch::Batch(RespSession& session, const RespCommand& first,
                           std::span<const RespRequest> requests)
-    : session_(session), requests_(requests), row_(&first), has_next_(select(&first)) {}
+    : session_(session), requests_(requests), row_(&first) {}
 
 RespSession::Batch::~Batch() { CAPSTAN_ASSERT(writes_ == nullptr); }
 
-bool RespSession::Batch::select(const RespCommand* command) {
+bool RespSession::Batch::are_reads(std::span<const RespRequest> requests) {
+  const RespCommand* command = nullptr;
+  for (std::size_t i = 0; i < requests.size(); ++i) {
+    const RespArgs& args = requests[i].args();
+    if (args.empty()) return false;
+    if (i == 0 || args[0] != requests[i - 1].args()[0]) command = find_resp_command(args[0]);
+    if (command == nullptr || command->kind != Kind::kRead) return i > 0;
+    if (!can_borrow(command, requests[i])) return false;
+  }
+  return !requests.empty();
+}
+
+const BorrowedCommand* RespSession::Batch::next() {
+  if (!has_next_) has_next_ = select();
+  return *has_next_ ? &command_ : nullptr;
+}
+
+bool RespSession::Batch::select() {
+  if (served_ == requests_.size() || requests_[served_].args().empty()) return false;
   const RespArgs& args = requests_[served_].args();
-  if (command == nullptr || !command->borrowed || !command->fits(args.size())) return false;
-  if (in_database_area(args[1])) return false;
-  command_ = *command->borrowed;
+  if (served_ > 0 && args[0] != requests_[served_ - 1].args()[0]) row_ = find_resp_command(args[0]);
+  if (!can_borrow(row_, requests_[served_]) || in_database_area(args[1]) ||
+      (served_ > 0 && !session_.may_start(row_, args))) {
+    return false;
+  }
+  using enum BorrowedCommand::Kind;
+  command_ = *row_->borrowed;
   command_.args = args;
-  return command_.kind != BorrowedCommand::Kind::kPut || args.size() == 3;
+  plan_.reset();
+  if (command_.kind == kData ? command_.data == nullptr : args.size() > 3) {
+    Planned plan = session_.plan_of(*row_, args);
+    if (!plan || plan->ask.success.size() != 1) return false;
+    const auto* data = std::get_if<DataRequest>(&plan_.emplace(*std::move(plan)).ask.success[0].op);
+    if (data == nullptr) return false;
+    arguments_.assign(data->args.begin(), data->args.end());
+    command_ = {kData, arguments_, command_of(*data)};
+  } else if (session_.database_ != 0) {
+    arguments_ = args;
+    arguments_[1] = key_.assign(session_.database().prefix()).append(args[1]);
+    command_.args = arguments_;
+  }
+  return true;
 }
 
 void RespSession::Batch::open_slot(bool wrote) {
@@ -79,8 +125,10 @@ void RespSession::Batch::open_slot(bool wrote) {
 
 template <class Encode>
 void RespSession::Batch::add_reply(bool wrote, const Encode& encode) {
-  CAPSTAN_ASSERT(has_next_);
-  if (slot_ == nullptr || (wrote && writes_ == nullptr)) open_slot(wrote);
+  CAPSTAN_ASSERT(has_next_ == true);
+  if (slot_ == nullptr || (writes_ == nullptr && (wrote || slot_->said.size() >= kJoinedBytes))) {
+    open_slot(wrote);
+  }
   if (slot_->commands++ > 0) ++session_.joined_commands_;
   const std::size_t offset = slot_->said.size();
   RespWriter out(slot_->said, session_.version_);
@@ -91,12 +139,8 @@ void RespSession::Batch::add_reply(bool wrote, const Encode& encode) {
     slot_->charge.bytes += session_.account().begin_request(requests_[served_].size(), false).bytes;
   }
   session_.hold_output(slot_->said, offset);
-
-  has_next_ = ++served_ < requests_.size() && !requests_[served_].args().empty();
-  if (!has_next_) return;
-  const RespArgs& args = requests_[served_].args();
-  if (args[0] != command_.args[0]) row_ = find_resp_command(args[0]);
-  has_next_ = select(row_) && session_.may_start(row_, args);
+  ++served_;
+  has_next_.reset();
 }
 
 void RespSession::Batch::get_result(std::optional<ByteView> value) {
@@ -107,12 +151,36 @@ void RespSession::Batch::put_result() {
   add_reply(true, [](RespWriter& out) { out.simple("OK"); });
 }
 
-void RespSession::Batch::data_result(const DataResult& result, bool wrote) {
+bool RespSession::Batch::encode_string(ByteView text) {
+  if (plan_) return false;
+  if (strings_.empty()) strings_.reserve(kJoinedBytes);
+  RespWriter(strings_, session_.version_).bulk(text);
+  ++string_count_;
+  return true;
+}
+
+void RespSession::Batch::data_result(DataResult&& result, bool wrote) {
   const DataCommand& command = *command_.data;
-  add_reply(wrote, [&](RespWriter& out) { write_result(out, result, command); });
+  const auto* failure = std::get_if<DataError>(&result.value);
+  std::string error = failure != nullptr ? failure->text : std::string();
+  add_reply(wrote, [&](RespWriter& out) {
+    if (plan_) {
+      TxnResult& single = session_.single_;
+      single.succeeded = true;
+      single.responses.emplace_back().result = std::move(result);
+      plan_->say(out, single);
+      single.responses.clear();
+    } else if (string_count_ > 0) {
+      CAPSTAN_ASSERT(std::get<std::vector<DataResult>>(result.value).empty());
+      begin_array(out, std::exchange(string_count_, 0), command.shape);
+      out.raw(strings_);
+      strings_.clear();
+    } else {
+      write_result(out, result, command);
+    }
+  });
   if (command.kind == DataCommand::Kind::kReads) return;
-  std::string& error = wrote ? writes_->last_error : unapplied_.emplace();
-  if (const auto* failure = std::get_if<DataError>(&result.value)) error = failure->text;
+  (wrote ? writes_->last_error : unapplied_.emplace()) = std::move(error);
 }
 
 Answer RespSession::Batch::finish(const Reply& reply) {

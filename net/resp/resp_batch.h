@@ -24,20 +24,26 @@ class RespSession::Batch final : public CommandBatch {
   Batch(const Batch&) = delete;
   Batch& operator=(const Batch&) = delete;
 
+  // Whether the requests begin with a read, and all reads before the next other command could run
+  // in a batch.
+  static bool are_reads(std::span<const RespRequest> requests);
+
   // The number of requests that have a result.
   std::size_t served() const { return served_; }
 
   Consistency consistency() const override { return session_.consistency_; }
-  const BorrowedCommand* next() override { return has_next_ ? &command_ : nullptr; }
+  std::optional<Micros> confirmed_at() const override { return session_.round_.confirmed_at(); }
+  const BorrowedCommand* next() override;
   void get_result(std::optional<ByteView> value) override;
   void put_result() override;
-  void data_result(const DataResult& result, bool wrote) override;
+  void data_result(DataResult&& result, bool wrote) override;
+  bool encode_string(ByteView text) override;
   Answer finish(const Reply& reply) override;
 
  private:
   struct Writes;
 
-  bool select(const RespCommand* command);
+  bool select();
   void open_slot(bool wrote);
   template <class Encode>
   void add_reply(bool wrote, const Encode& encode);
@@ -47,7 +53,13 @@ class RespSession::Batch final : public CommandBatch {
   std::size_t served_ = 0;
   const RespCommand* row_;
   BorrowedCommand command_;
-  bool has_next_;
+  std::optional<bool> has_next_;  // nullopt: the command is not selected yet
+  // The command's arguments, unless they are those of the request.
+  RespArgs arguments_;
+  std::string key_;
+  std::optional<RespPlan> plan_;
+  std::string strings_;  // encoded, for the array of the command's reply
+  std::size_t string_count_ = 0;
   Slot* slot_ = nullptr;
   std::unique_ptr<Writes> writes_;
   // Set by a write command that changed nothing: its error, or empty.

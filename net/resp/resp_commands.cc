@@ -36,12 +36,6 @@ constexpr std::size_t kKeysReplyBytesMax = RequestLimits().reply_bytes;
 
 // ---- What is asked ------------------------------------------------------------------------------
 
-RequestOp get_op(ByteView key, bool keys_only = false) {
-  RangeRequest range;
-  range.range.key = key;
-  range.keys_only = keys_only;
-  return {std::move(range)};
-}
 RequestOp put_op(ByteView key, ByteView value, bool previous = false) {
   PutRequest put;
   put.key = key;
@@ -112,7 +106,8 @@ Planned plan_get(const RespArgs& args) { return string_read_plan(args[1], say_va
 
 Planned plan_mget(const RespArgs& args) {
   RespPlan plan;
-  for (const ByteView key : std::span(args).subspan(1)) plan.ask.success.push_back(get_op(key));
+  plan.ask.success.reserve(args.size() - 1);
+  for (const ByteView key : std::span(args).subspan(1)) plan.add<RangeRequest>().range.key = key;
   plan.say = [](RespWriter& out, TxnResult& txn) {
     if (std::ranges::count(txn.responses, CollectionKind::kHyperLogLog, collection_in) > 0) {
       return out.error(data::not_a_string(CollectionKind::kHyperLogLog).text);
@@ -373,8 +368,14 @@ std::vector<RespCommand> all_commands() {
     if (command.name == "keys") command.database_plan = plan_keys_in;
     if (command.plan == plan_get) command.borrowed = {kGet};
     if (command.plan == plan_set) command.borrowed = {kPut};
-    const DataCommand* data = command.plan == plan_data ? find_data_command(command.name) : nullptr;
-    if (data != nullptr && is_batchable(*data)) command.borrowed = {kData, {}, data};
+    if (command.plan == plan_del) command.borrowed = {kData, {}, find_data_command("del.some")};
+    if (command.plan == plan_moment || command.plan == plan_getset) command.borrowed = {kData};
+    const DataCommand* data = find_data_command(command.name);
+    if (command.borrowed || command.first_key != 1 || data == nullptr || !is_batchable(*data)) {
+      continue;
+    }
+    const bool is_direct = command.plan == plan_data && command.database_plan == nullptr;
+    command.borrowed = {kData, {}, is_direct ? data : nullptr};
   }
   std::ranges::sort(all, {}, &RespCommand::name);
   return all;

@@ -75,7 +75,8 @@ struct RespCommand {
     kSharded = 16,    // an alias of a pub/sub command; scripts of cluster version 3 do not know it
   };
   int flags = 0;
-  // Set if the command can run in a batch. It has no arguments here.
+  // Set if the command can run in a batch. It has no arguments here. A data command without `data`
+  // needs its plan.
   std::optional<BorrowedCommand> borrowed = {};
   // Replaces `plan` in a numbered database (net/resp/resp_database.h), and translates its own keys.
   std::expected<RespPlan, std::string> (*database_plan)(const RespArgs&, Database) = nullptr;

@@ -40,15 +40,7 @@ void say_data(RespWriter& out, const DataResult& result, DataCommand::Shape shap
                    }
                    const bool scored = shape == DataCommand::Shape::kScored && all.size() > 1 &&
                                        std::holds_alternative<double>(all[1].value);
-                   if (scored && out.version() == 3) {
-                     out.array(all.size() / 2);
-                   } else if (shape == DataCommand::Shape::kMap) {
-                     out.map(all.size() / 2);
-                   } else if (shape == DataCommand::Shape::kSet) {
-                     out.set(all.size());
-                   } else {
-                     out.array(all.size());
-                   }
+                   begin_array(out, all.size() / (scored && out.version() == 3 ? 2 : 1), shape);
                    for (std::size_t i = 0; i < all.size(); ++i) {
                      if (scored && out.version() == 3 && i % 2 == 0) out.array(2);
                      say_data(out, all[i], DataCommand::Shape::kPlain);
@@ -90,9 +82,10 @@ std::expected<std::string, std::string> to_ms(const Unit& unit, ByteView text, B
 }
 
 // SET key value [option...] and GETEX key [option...]
-Planned plan_with_options(std::string name, const RespArgs& args) {
+Planned plan_with_options(ByteView name, const RespArgs& args) {
   const std::size_t first = name == "set" ? 3 : 2;
-  std::vector<std::string> own(args.begin(), args.begin() + static_cast<std::ptrdiff_t>(first));
+  RespArgs own = args;
+  own.resize(first);
   const std::string_view stay_option = name == "set" ? "keepttl" : "persist";
   bool stays = false, if_absent = false, if_there = false;
   const Unit* unit = nullptr;
@@ -118,20 +111,19 @@ Planned plan_with_options(std::string name, const RespArgs& args) {
   }
   if ((if_absent && if_there) || (stays && unit != nullptr)) return syntax_error();
   if (stays) own.emplace_back(stay_option);
-  if (unit != nullptr) {
-    auto ms = to_ms(*unit, amount, name, false);
-    if (!ms) return std::unexpected(std::move(ms.error()));
-    own.emplace_back(unit->from_now ? "px" : "pxat");
-    own.push_back(*std::move(ms));
-  }
-  return data_plan(std::move(name), {own.begin(), own.end()});
+  if (unit == nullptr) return data_plan(std::string(name), own);
+  auto ms = to_ms(*unit, amount, name, false);
+  if (!ms) return std::unexpected(std::move(ms.error()));
+  own.emplace_back(unit->from_now ? "px" : "pxat");
+  own.emplace_back(*ms);
+  return data_plan(std::string(name), own);
 }
 
 // EXPIRE and its kin: key, when, [NX | XX | GT | LT]
-Planned plan_expire(const Unit& unit, const std::string& name, const RespArgs& args) {
+Planned plan_expire(const Unit& unit, ByteView name, const RespArgs& args) {
   const auto ms = to_ms(unit, args[2], name, true);
   if (!ms) return std::unexpected(ms.error());
-  std::vector<std::string> own{unit.from_now ? "pexpire" : "pexpireat", std::string(args[1]), *ms};
+  RespArgs own{unit.from_now ? "pexpire" : "pexpireat", args[1], *ms};
   bool nx = false, xx = false, gt = false, lt = false;
   for (const ByteView option : std::span(args).subspan(3)) {
     const std::string_view words[] = {"nx", "xx", "gt", "lt"};
@@ -147,22 +139,27 @@ Planned plan_expire(const Unit& unit, const std::string& name, const RespArgs& a
     return resp_error("ERR NX and XX, GT or LT options at the same time are not compatible");
   }
   if (gt && lt) return resp_error("ERR GT and LT options at the same time are not compatible");
-  return data_plan(own.front(), {own.begin(), own.end()});
+  return data_plan(std::string(own.front()), own);
 }
 
 // TTL and its kin; -1 and -2 say that there is none, and why.
 RespPlan plan_ttl(const Unit& unit, const RespArgs& args) {
   RespPlan plan = data_plan(unit.from_now ? "pttl" : "pexpiretime", args);
-  plan.say = [unit](RespWriter& out, TxnResult& txn) {
+  plan.say = [unit_ms = unit.ms](RespWriter& out, TxnResult& txn) {
     const std::int64_t ms =
         std::get<std::int64_t>(std::get<DataResult>(txn.responses.at(0).result).value);
     if (ms < 0) return out.number(ms);
-    out.number((ms + unit.ms / 2) / unit.ms);
+    out.number((ms + unit_ms / 2) / unit_ms);
   };
   return plan;
 }
 
 }  // namespace
+
+void begin_array(RespWriter& out, std::size_t items, DataCommand::Shape shape) {
+  if (shape == DataCommand::Shape::kMap) return out.map(items / 2);
+  shape == DataCommand::Shape::kSet ? out.set(items) : out.array(items);
+}
 
 void write_result(RespWriter& out, const DataResult& result, const DataCommand& command) {
   say_data(out, result, command.shape);
@@ -197,7 +194,7 @@ RespPlan data_plan(std::string name, const RespArgs& args) {
 }
 
 Planned plan_moment(const RespArgs& args) {
-  const std::string name(find_resp_command(args[0])->name);
+  const ByteView name = find_resp_command(args[0])->name;
   if (name == "set" || name == "getex") return plan_with_options(name, args);
   if (name == "setex" || name == "psetex") {
     auto ms = to_ms(kUnits[name == "setex" ? 0 : 1], args[2], name, false);

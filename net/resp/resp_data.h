@@ -4,6 +4,7 @@
 
 #include <string>
 
+#include "datatypes/data_command.h"
 #include "net/resp/resp_commands.h"
 
 namespace capstan::net {
@@ -21,5 +22,7 @@ Planned plan_zpop(const RespArgs& args);  // ZPOPMIN and ZPOPMAX
 // Those on keys that end by themselves, and SET with options. Clients speak of seconds,
 // milliseconds and of moments on the wall clock, the store of milliseconds from now.
 Planned plan_moment(const RespArgs& args);
+
+void begin_array(RespWriter& out, std::size_t items, DataCommand::Shape shape);
 
 }  // namespace capstan::net

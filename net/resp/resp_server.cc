@@ -87,7 +87,10 @@ std::optional<std::string> command_error(const Reply& reply) {
 void RespSession::receive(ByteView bytes) {
   if (deaf_) return;
   last_input_ = context().now;
-  if (!bytes.empty()) deliveries_.acknowledge(first_);
+  if (!bytes.empty()) {
+    deliveries_.acknowledge(first_);
+    round_.on_input();
+  }
   std::size_t used = 0;
   if (unread_.empty()) {
     used = read(bytes);
@@ -165,15 +168,22 @@ std::size_t RespSession::run_some(std::span<const RespRequest> requests) {
     return 0;
   }
   last_command_ = command;
-  if (command != nullptr && command->borrowed && !multi_ && !listener_ && !select_failed_ &&
-      database_ == 0 && !wants_key_misses(broker())) {
+  const bool may_batch = command != nullptr && command->borrowed && !multi_ && !listener_ &&
+                         database_error() == nullptr && !wants_key_misses(broker());
+  if (may_batch) {
     Batch batch(*this, *command, requests);
     context().handler.run_batch(caller(token_), epoch_, batch);
     context().counts.resp_requests += batch.served();
     if (batch.served() > 0) return batch.served();
   }
   ++context().counts.resp_requests;
+  const bool reads = command != nullptr && command->kind == Kind::kRead, is_first = asked_ == 0;
+  round_.on_request(reads);
   run(command, args);
+  if (may_batch && reads && is_first && asked_ == 1 && sequencing_ == Sequencing::kWithinKind &&
+      Batch::are_reads(requests.subspan(1)) && context().handler.batches_cp_reads()) {
+    round_.open(next_slot() - 1, context().now);
+  }
   return 1;
 }
 
@@ -201,7 +211,7 @@ RespRequest::Found RespSession::read_ahead(ByteView bytes, std::size_t& count) {
 
 bool RespSession::must_wait(const RespCommand* command) const {
   if (requests_in_flight() >= kRespPipelineMax) return true;
-  if (blocked_) return true;
+  if (blocked_ || round_.is_open()) return true;
   if (asked_ == 0 || command == nullptr) return false;
   if (is_blocking(*command)) return true;
   // One that belongs to the connection may change what the next means, or ask anything.
@@ -331,6 +341,7 @@ void RespSession::wrote(Reply&& reply) {
 
 void RespSession::answer(std::uint64_t number, Reply& reply) {
   CAPSTAN_ASSERT(number >= first_ && number - first_ < pipe_.size());
+  round_.on_reply(number, reply);
   if (!is_good(reply) && is_node_failure(reply, context().handler) && fail_over(number)) return;
   const Slot& slot = pipe_[number - first_];
   const bool writes = slot.writes;
@@ -405,12 +416,17 @@ void RespSession::write_long_reply(std::uint64_t number, ReplyBody&& body) {
 
 void RespSession::produce(std::string& out, std::size_t room) {
   advance_blocked();
+  if (round_.confirmed_at()) resume_input();  // all replies of the round leave in one write
   const std::size_t end = out.size() + room;
   do {
     give(out, end);
   } while (out.size() < end && hear());
   update_account();
-  if (!held_up_) return;
+  resume_input();
+}
+
+void RespSession::resume_input() {
+  if (!held_up_ || round_.is_open()) return;
   unread_.erase(0, read(unread_));
   hold(unread_.size());
 }
@@ -466,8 +482,13 @@ void RespSession::block(PopCommand command) {
 void RespSession::advance_blocked() {
   if (!blocked_ || account().closed()) return;
   if ((deaf_ || input_ended_) && blocked_->is_waiting()) {
-    return abandon_blocked(deaf_ ? "UNBLOCKED the node is closing this connection"
-                                 : "UNBLOCKED the client closed its connection");
+    if (deaf_) return abandon_blocked("UNBLOCKED the node is closing this connection");
+    // ioredis half-closes in order to disconnect, and BullMQ would report the reply as an error.
+    if (!library_.starts_with("ioredis")) {
+      return abandon_blocked("UNBLOCKED the client closed its connection");
+    }
+    close_before(blocked_slot_);
+    return blocked_.reset();
   }
   const auto is_cp = [this] {
     return context().handler.mode_of(blocked_->command().keys.front()) == Mode::kCp;

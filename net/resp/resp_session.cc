@@ -232,14 +232,18 @@ void RespSession::run_plan(RespPlan&& plan, Kind kind, bool standalone) {
 // ---- Transactions -------------------------------------------------------------------------------
 
 void RespSession::queue(RespPlan plan, Kind kind, const RespArgs& args) {
-  for (const ByteView arg : args) queued_bytes_ += arg.size();
-  if (queued_.size() == kTxnOpsMaxInOrder || queued_bytes_ > context().options.request_bytes_max) {
+  // Published messages are no part of the request, so they have the limit to themselves.
+  const bool publishes = (last_command_->flags & RespCommand::kPublishes) != 0;
+  for (const ByteView arg : args) (publishes ? queued_message_bytes_ : queued_bytes_) += arg.size();
+  if (queued_.size() == kTxnOpsMaxInOrder ||
+      std::max(queued_bytes_, queued_message_bytes_) > context().options.request_bytes_max) {
     spoilt_ = true;
     queued_.clear();
     return say_error("ERR the transaction is too large: at most " +
                      std::to_string(kTxnOpsMaxInOrder) + " commands and " +
                      std::to_string(context().options.request_bytes_max) + " bytes");
   }
+  if (publishes) transaction_memory_ += args[1].size() + args[2].size();
   queued_writes_ |= kind == Kind::kWrite;
   transaction_memory_ += sizeof(RespPlan) + structure_bytes(plan.ask);
   queued_.push_back(std::move(plan));

@@ -25,6 +25,7 @@
 #include "net/resp/resp_database.h"
 #include "net/resp/resp_deliveries.h"
 #include "net/resp/resp_listener.h"
+#include "net/resp/resp_read_round.h"
 #include "net/resp/resp_text.h"
 #include "net/resp/resp_transaction_status.h"
 #include "net/resp/resp_waits.h"
@@ -97,6 +98,7 @@ class RespSession final : public Session,
   bool hold(std::size_t bytes);
   void close_with_error(std::string text);
   bool may_start(const RespCommand* command, const RespArgs& args);
+  void resume_input();
   std::size_t run_some(std::span<const RespRequest> requests);
   void count_pending(Kind kind);
   static std::string error_of(const Reply& reply);
@@ -237,7 +239,7 @@ class RespSession final : public Session,
     multi_ = spoilt_ = false;
     failed_watches_ = 0;
     queued_ = std::vector<RespPlan>();
-    queued_bytes_ = queued_standalone_ = transaction_memory_ = 0;
+    queued_bytes_ = queued_message_bytes_ = queued_standalone_ = transaction_memory_ = 0;
     watched_.clear();
     watched_.shrink_to_fit();
     queued_scripts_.clear();
@@ -267,6 +269,7 @@ class RespSession final : public Session,
   std::size_t asked_ = 0;
   Kind asked_kind_ = Kind::kRead;
   Sequencing sequencing_ = Sequencing::kTotal;  // the weakest among them
+  ReadRound round_;
 
   int version_ = 2;
   std::string name_, token_, library_, library_version_;
@@ -282,7 +285,7 @@ class RespSession final : public Session,
   std::unique_ptr<TransactionStatus> queued_status_;
   bool queued_writes_ = false;
   std::vector<RespPlan> queued_;
-  std::size_t queued_bytes_ = 0;
+  std::size_t queued_bytes_ = 0, queued_message_bytes_ = 0;
   std::set<const SharedScript*> queued_scripts_;  // that queued_bytes_ includes
   std::size_t queued_standalone_ = 0;   // see Slot::standalone
   std::size_t transaction_memory_ = 0;  // of queued_ and watched_

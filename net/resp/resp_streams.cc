@@ -18,6 +18,7 @@ void write_value(RespWriter& out, const DataResult& result) {
   if (const auto* word = std::get_if<DataWord>(&result.value)) {
     return word->text.empty() ? out.null_array() : out.bulk(word->text);
   }
+  if (const auto* text = std::get_if<std::string>(&result.value)) return out.bulk(*text);
   const auto* items = std::get_if<std::vector<DataResult>>(&result.value);
   if (items == nullptr) return write_result(out, result, *find_data_command("xlen"));
   const bool is_map = !items->empty() && std::holds_alternative<DataWord>(items->front().value);

@@ -7,6 +7,7 @@
 #include <cstdio>
 #include <utility>
 
+#include "core/util/concat.h"
 #include "core/util/limits.h"
 #include "core/util/sliced_containers.h"
 #include "datatypes/element.h"
@@ -201,9 +202,7 @@ void RespWriter::head(char type, std::int64_t count) {
 }
 
 void RespWriter::simple(ByteView text) {
-  out_ += '+';
-  out_ += text;
-  out_ += "\r\n";
+  append_all(out_, "+", text, "\r\n");
 }
 
 void RespWriter::error(ByteView text) {
@@ -224,14 +223,17 @@ void RespWriter::real(double value) {
 }
 
 void RespWriter::bulk(ByteView bytes) {
-  // Otherwise the line end could double the buffer and copy the value again.
-  if (bytes.size() > kNumberBytesMax) {
-    out_.reserve(out_.size() + bytes.size() + kNumberBytesMax);
-    SlicedTask::count_work(bytes.size() / kBytesPerWork);
-  }
-  head('$', static_cast<std::int64_t>(bytes.size()));
-  out_ += bytes;
-  out_ += "\r\n";
+  SlicedTask::count_work(1 + bytes.size() / kBytesPerWork);
+  const std::size_t before = out_.size();
+  // One reservation, because the line end could otherwise double the buffer.
+  out_.resize_and_overwrite(before + bytes.size() + kNumberBytesMax, [&](char* text, std::size_t) {
+    char* at = text + before;
+    *at++ = '$';
+    at = std::to_chars(at, at + kNumberBytesMax, bytes.size()).ptr;
+    at = std::copy_n("\r\n", 2, at);
+    at += bytes.copy(at, bytes.size());
+    return static_cast<std::size_t>(std::copy_n("\r\n", 2, at) - text);
+  });
 }
 
 void RespWriter::verbatim(ByteView text) {

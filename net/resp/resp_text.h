@@ -16,7 +16,7 @@
 
 namespace capstan::net {
 
-inline constexpr std::size_t kRespArgsMax = 100'000;         // of one request
+inline constexpr std::size_t kRespArgsMax = 1'000'000;       // of one request
 inline constexpr std::size_t kRespLineBytesMax = 64 * 1024;  // typed by a person
 
 // Skips the rest of a request that exceeds a limit, without buffering it.

@@ -126,6 +126,8 @@ class Handler {
   // True if that has lasted longer than an election.
   virtual bool has_lost_quorum() const { return false; }
   virtual Mode mode_of(ByteView /*key*/) const { return Mode::kCp; }
+  // Whether run_batch() uses CommandBatch::confirmed_at().
+  virtual bool batches_cp_reads() const { return false; }
   // In the default keyspace.
   virtual bool accepts_writes() const { return true; }
   virtual Topology topology() { return {}; }

@@ -7,6 +7,7 @@
 
 #include "ap/engine/batch_run.h"
 #include "ap/engine/level_gate.h"
+#include "cp/engine/batch_reads.h"
 #include "datatypes/data_elements.h"
 #include "engine/command_check.h"
 #include "engine/request_check.h"
@@ -386,41 +387,53 @@ Reply Machine::node_reply(const KeyspaceRule& rule, const RequestBody& body) con
 
 void Machine::run_batch(Caller&& caller, Epoch epoch, CommandBatch& batch,
                         RequestObserver* observer) {
+  const bool confirmed = batch.confirmed_at() || mutants::batch_read_unconfirmed;
+  if (!confirmed && config_.mode == Mode::kCp && rules().is_initial()) return;
   const BorrowedCommand* command = batch.next();
-  if (command == nullptr || (config_.mode == Mode::kCp && rules().is_initial())) return;
+  if (command == nullptr) return;
   const std::shared_ptr<const Catalog> snapshot = catalog();
   const KeyspaceRule& rule = snapshot->rules().of(command->key());
+  const Consistency levels = levels_.of(batch.consistency(), rule);
   ap::Engine* const replica = rule.mode == Mode::kAp && !rule.fenced ? group_of(rule) : nullptr;
-  if (replica == nullptr || (epoch && epoch != rule.epoch) || stopping_ || lifecycle().refusal() ||
+  const bool has_engine =
+      rule.mode == Mode::kCp
+          ? confirmed && log() != nullptr && levels.read == ConsistencyLevel::kLinearizable
+          : replica != nullptr && !ap::needs_peers(levels.read) && !ap::needs_peers(levels.write) &&
+                (is_own(rule) || !keyspace_write_refusal());
+  if (!has_engine || (epoch && epoch != rule.epoch) || stopping_ || lifecycle().refusal() ||
       !knows_keyspaces() || config_.versions.active < ClusterVersion::k2 ||
-      (!is_own(rule) && keyspace_write_refusal()) ||
-      access_->local_refusal({Mode::kAp, is_own(rule)}, caller)) {
+      access_->local_refusal({rule.mode, is_own(rule)}, caller)) {
     return;
   }
-  const Consistency levels = levels_.of(batch.consistency(), rule);
-  if (ap::needs_peers(levels.read) || ap::needs_peers(levels.write)) return;
   Who who = config_.engine.tokens->principal_of(snapshot->users(), caller, now());
   if (!who) return;
-  const CommandCheck checks(*snapshot, rule, *std::move(who), config_.engine.input_limits);
-  ap::BatchRun run(*replica, caller);
-  BatchTickets tickets(pending_,
-                       {{.began = now().monotonic}, observer, rule.mode, rule.epoch, levels});
-  const bool is_cold = cold_.is_active();
-  for (; command != nullptr; command = batch.next()) {
-    const BorrowedCommand current = *command;
-    const std::optional<std::size_t> bytes = checks.accept(current, batch_command_);
-    if (!bytes || !pending_.has_room(*bytes)) break;
-    const DataRequest* const data =
-        current.kind == BorrowedCommand::Kind::kData ? &batch_command_ : nullptr;
-    if (is_cold && !cold_.load_key(rule.group(), current.key(), data)) break;
-    const ap::BatchRun::Effect effect = run.run(current, batch_command_, batch);
-    if (effect == ap::BatchRun::Effect::kDeclined) break;
-    tickets.add(current, effect == ap::BatchRun::Effect::kWrote, *bytes);
+  const CommandCheck checks(*snapshot, rule, *std::move(who), config_.engine.input_limits,
+                            config_.versions.active);
+  const Micros began = batch.confirmed_at().value_or(now().monotonic);
+  BatchTickets tickets(pending_, {{.began = began}, observer, rule.mode, rule.epoch, levels});
+  // Returns the answer of the writes, or null.
+  const auto run_on = [&, is_cold = cold_.is_active()](auto&& engine) -> Answer {
+    for (; command != nullptr; command = batch.next()) {
+      const BorrowedCommand current = *command;
+      const std::optional<std::size_t> bytes = checks.accept(current, batch_command_);
+      if (!bytes || !pending_.has_room(*bytes)) break;
+      const DataRequest* const data = current.data != nullptr ? &batch_command_ : nullptr;
+      if (is_cold && !cold_.load_key(rule.group(), current.key(), data)) break;
+      const BatchEffect effect = engine.run(current, batch_command_, batch);
+      if (effect == BatchEffect::kDeclined) break;
+      tickets.add(current, effect == BatchEffect::kWrote, *bytes);
+    }
+    if (!tickets.begin(rule)) return nullptr;
+    Reply reply = engine.reply();
+    tickets.complete(false, reply, now().monotonic, rules());
+    return batch.finish(reply);
+  };
+  if (replica == nullptr) {
+    run_on(cp::BatchReads(*log(), snapshot->users(), rule.epoch));
+    return;
   }
-  if (!tickets.begin(rule)) return;
-  Reply reply = run.reply();
-  tickets.complete(false, reply, now().monotonic, rules());
-  Answer answer = batch.finish(reply);
+  ap::BatchRun run(*replica, caller, levels.read);
+  Answer answer = run_on(run);
   if (!answer) return;
   const auto pin = is_own(rule) ? nullptr : keyspaces_->pin(rule.epoch);
   run.commit([this, tickets, pin, answer = std::move(answer)](Reply&& outcome) mutable {

@@ -83,6 +83,9 @@ class Listener final : public net::Handler, public std::enable_shared_from_this<
     return machine().submit(std::move(request), std::move(relay));
   }
   void run_batch(Caller&& caller, Epoch epoch, CommandBatch& batch) override {
+    const BorrowedCommand* first = batch.next();
+    const auto* command = first != nullptr ? net::find_resp_command(first->args[0]) : nullptr;
+    if (command != nullptr && command->plan == net::plan_random) return;  // see fix_random_seed()
     if (!options_.intercept) machine().run_batch(std::move(caller), epoch, batch);
   }
   std::optional<Refusal> denied(const Caller& caller, const RequestBody& body) override {

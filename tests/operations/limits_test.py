@@ -16,7 +16,7 @@ NOT_IN_A_REQUEST = {  # no command of a script or MULTI reaches these
     "Requests in progress per node", "Subscriptions per connection", "Blocking pop",
     "Distinct waiting password checks; relayed requests"}
 # These commands fit a script's limits, or Lua cannot pass that many arguments.
-ONLY_IN_MULTI = {"Redis command", "`MULTI`, `MGET`, `MSET`"}
+ONLY_IN_MULTI = {"Redis command", "`MULTI`, `MGET`, `MSET`", "Published messages of a `MULTI`"}
 
 
 def excesses(p):
@@ -47,7 +47,8 @@ def excesses(p):
                                ("65536", [("RW.ADD", p + "rw", long(70 * KIB))])],
         "Register": [("100 siblings", [("MV.SET", p + "siblings", "x")]),
                      ("2^53", [("BOUNDED.ADD", p + "b", 2**52)] * 3)],
-        "Redis command": [("100000", [("SADD", p + "s", *range(100_000))])],
+        "Redis command": [("1000000", [("SADD", p + "s", *[b""] * 1_000_000)])],
+        "Published messages of a `MULTI`": [("1572864", [("PUBLISH", "c", long(MIB))] * 2)],
         "`MULTI`, `MGET`, `MSET`": [("65536", [("MGET", *[p + "k"] * 65_537)]),
                                     ("65536", [("GET", p + "k")] * 65_537)],
         "List position": [("position", [("RPUSH", long(64 * KIB), 1)]),

@@ -35,6 +35,17 @@ void check_scenario_catches(bool& mutant, const std::function<std::string()>& sc
   mutant = false;
 }
 
+TEST_CASE("cluster mutants: a batch of CP reads needs a read round") {
+  check_scenario_catches(node::mutants::batch_read_unconfirmed, []() -> std::string {
+    QuietCluster world(Mode::kCp);
+    REQUIRE(world.insist(1, redis_command({"sadd", "k", "old"})));
+    world.set_links(1, &Network::block);
+    REQUIRE(world.insist(0, redis_command({"sadd", "k", "new"})));
+    const auto reply = world.cluster.ask(1, redis_command({"smembers", "k"}), 10 * kSecond);
+    return reply && reply->outcome == Outcome::kFailed ? "" : "an isolated member answers";
+  });
+}
+
 TEST_CASE("cluster mutants: a leaving leader gives up its office") {
   check_scenario_catches(node::mutants::leaving_leader_stays, [] {
     return leader_leaves_during_switch(Mode::kCp, Mode::kAp, 10 * kMillisecond);
@@ -330,6 +341,10 @@ TEST_CASE("cluster mutants: a returning node is ready when it has its backlog") 
   using enum Absence;
   using enum Missed;
   check_scenario_catches(node::mutants::backlog_ignored, returns(kRestart, kDefaultKeyspace));
+  for (const int renewing : {0, 2}) {
+    check_scenario_catches(node::mutants::restoration_not_awaited,
+                           [=] { return renewed_key_is_restored_late(renewing); });
+  }
   check_scenario_catches(node::mutants::pause_unnoticed, returns(kPause, kDefaultKeyspace));
   check_scenario_catches(node::mutants::heal_unnoticed, returns(kPartition, kDefaultKeyspace));
   check_scenario_catches(node::mutants::missed_keyspace_ready,

@@ -27,6 +27,8 @@ class RequestBatch final : public CommandBatch {
   }
 
   Consistency consistency() const override { return levels_; }
+  std::optional<Micros> confirmed_at() const override { return confirmed_at_; }
+  void confirm(Micros began) { confirmed_at_ = began; }
   const BorrowedCommand* next() override {
     return results_.size() < commands_.size() ? &commands_[results_.size()] : nullptr;
   }
@@ -40,8 +42,8 @@ class RequestBatch final : public CommandBatch {
     results_.push_back({PutResult(), {}});
     wrote_ = true;
   }
-  void data_result(const DataResult& result, bool wrote) override {
-    results_.push_back({result, {}});
+  void data_result(DataResult&& result, bool wrote) override {
+    results_.push_back({std::move(result), {}});
     wrote_ = wrote;
   }
   Answer finish(const Reply& reply) override {
@@ -65,7 +67,8 @@ class RequestBatch final : public CommandBatch {
 
   bool add(const RangeRequest& get) {
     return get.range.end.empty() && get.revision <= 0 && !get.keys_only && !get.count_only &&
-           add_command(Kind::kGet, {"get", get.range.key});
+           get.min_mod_revision == 0 && get.max_mod_revision == 0 && get.min_create_revision == 0 &&
+           get.max_create_revision == 0 && add_command(Kind::kGet, {"get", get.range.key});
   }
   bool add(const PutRequest& put) {
     return put.lease == 0 && !put.prev_kv && !put.ignore_value && !put.ignore_lease &&
@@ -94,10 +97,49 @@ class RequestBatch final : public CommandBatch {
   std::vector<BorrowedCommand> commands_;
   std::vector<ResponseOp> results_;
   bool wrote_ = false;
+  std::optional<Micros> confirmed_at_;
   std::optional<Reply> reply_;
 };
 
+// A batch returns no revisions, so the reply keeps those of the request.
+void take_values(RangeResult& reply, const RangeResult& batch) {
+  reply.kvs.resize(batch.kvs.size());
+  if (!batch.kvs.empty()) reply.kvs[0].value = batch.kvs[0].value;
+}
+
+void take_values(ReplyBody& reply, const ReplyBody& batch) {
+  if (auto* range = std::get_if<RangeResult>(&reply)) {
+    return take_values(*range, std::get<RangeResult>(batch));
+  }
+  auto from = std::get<TxnResult>(batch).responses.begin();
+  for (ResponseOp& op : std::get<TxnResult>(reply).responses) {
+    if (auto* range = std::get_if<RangeResult>(&op.result)) {
+      take_values(*range, std::get<RangeResult>(from->result));
+    } else {
+      op.result = from->result;
+    }
+    ++from;
+  }
+}
+
 }  // namespace
+
+Answer repeating_in_batch(node::Machine& machine, const Request& request, Answer answer,
+                          std::function<void()> ran) {
+  if (is_write(request.body) || request.caller.node_itself) return answer;
+  return
+      [&machine, request, answer = std::move(answer), ran = std::move(ran)](Reply&& reply) mutable {
+        if (reply.outcome == Outcome::kOk && reply.mode == Mode::kCp &&
+            reply.level == ConsistencyLevel::kLinearizable) {
+          Answer take = [&reply](const Reply& again) { take_values(reply.body, again.body); };
+          RequestBatch batch(request.body, request.consistency, take);
+          batch.confirm(0);
+          machine.run_batch(Caller(request.caller), reply.epoch, batch);
+          if (batch.answer_if_complete()) ran();
+        }
+        answer(std::move(reply));
+      };
+}
 
 bool run_in_batch(node::Machine& machine, const Request& request, Answer& answer) {
   if (!request.request_id.empty() || !request.after.empty() || request.wants_token ||

@@ -491,7 +491,9 @@ inline std::string orphaned_persist_meets_inner_keyspace(bool at_version_2) {
     return world.insist(leader, create) ? "" : "the key cannot move after the merge";
   }
   for (const auto& [action, mode] : {std::pair{kCreate, Mode::kAp}, {kSwitch, Mode::kCp}}) {
-    REQUIRE(world.insist(leader, QuietCluster::change(action, "k/inner/", mode)));
+    if (!world.insist(leader, QuietCluster::change(action, "k/inner/", mode))) {
+      return "the key cannot move before the merge";
+    }
     REQUIRE(world.reaches_mode(leader, "k/inner/", mode));
   }
   REQUIRE(world.insist(leader, QuietCluster::change(kMergeOrphans, "k/", Mode::kCp)));

@@ -55,6 +55,7 @@ class FakeHandler final : public net::Handler, public net::AdminHandler {
   void run_batch(Caller&& caller, Epoch epoch, CommandBatch& batch) override {
     if (execute_batch) execute_batch(std::move(caller), epoch, batch);
   }
+  bool batches_cp_reads() const override { return execute_batch != nullptr; }
   bool lacks_leader() const override { return !has_leader; }
   std::unique_ptr<BackupStream> backup(const Caller&, std::function<void()>) override {
     return nullptr;

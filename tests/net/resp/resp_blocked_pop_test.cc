@@ -169,6 +169,15 @@ TEST_CASE("blocked pop: a client that leaves passes its turn on") {
   CHECK(node.heard(3) == popped_reply("q", "a") + "$-1|");
 }
 
+TEST_CASE("blocked pop: ioredis gets no error when it disconnects") {
+  BlockingNode node(1);
+  node.send(0, "client setinfo lib-name ioredis\r\nblpop q 0");
+  node.sessions[0]->end_input();
+  node.settle();
+  CHECK(node.heard(0) == "+OK|");
+  CHECK(node.sessions[0]->finished());
+}
+
 TEST_CASE("blocked pop: a waiter for two keys takes one element") {
   BlockingNode node(2);
   node.send(0, "blpop p q p 0");

@@ -67,8 +67,8 @@ TEST_CASE("resp: an oversized command fails, aborts its MULTI and leaves the con
   // The discarded bytes look like commands, and must not run.
   std::string value;
   while (value.size() < 1'000'000) value += "set injected 1\r\n";
-  std::string many_args = "*100001\r\n" + bulk("del");
-  for (int i = 0; i < 100'000; ++i) many_args += bulk("k");
+  std::string many_args = "*1000001\r\n" + bulk("del");
+  for (int i = 0; i < 1'000'000; ++i) many_args += bulk("k");
   const std::string mega = bulk(value);
   for (const std::string& command :
        {"*4\r\n" + bulk("set") + bulk("k") + bulk(value + value) + bulk("get"), many_args,
@@ -88,7 +88,7 @@ TEST_CASE("resp: an oversized command fails, aborts its MULTI and leaves the con
       CHECK(script.context.counts.buffered_bytes == 0);
     }
   }
-  for (const char* malformed : {"*1\r\n$536870913\r\n", "*100001\r\nx"}) {
+  for (const char* malformed : {"*1\r\n$536870913\r\n", "*1000001\r\nx"}) {
     RespScript script;
     CHECK(script.say(malformed).starts_with("-ERR Protocol error"));
     CHECK(script.session->finished());

@@ -69,8 +69,8 @@ TEST_CASE("resp: a request is read when its last byte is there, and no byte more
 
 TEST_CASE("resp: a stream that makes no sense is refused as soon as that can be told") {
   CHECK(error_of("*x\r\n") == "ERR Protocol error: invalid multibulk length");
-  CHECK(error_of("*100001\r\n", Found::kTooLarge) ==
-        "ERR Protocol error: invalid multibulk length; the limit is 100000 arguments");
+  CHECK(error_of("*1000001\r\n", Found::kTooLarge) ==
+        "ERR Protocol error: invalid multibulk length; the limit is 1000000 arguments");
   CHECK(error_of("*" + std::string(40, '1')) == "ERR Protocol error: invalid multibulk length");
   CHECK(error_of("*1\r\nP") == "ERR Protocol error: expected '$', got 'P'");
   CHECK(error_of("*1\r\n$-1\r\n") == "ERR Protocol error: invalid bulk length");
