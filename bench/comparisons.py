@@ -34,11 +34,13 @@ class Comparisons:
             return ["--warmup=50ms", "--duration=150ms", "--keys=1000"]
         return ["--warmup=500ms", "--duration=1200ms"]
 
-    def compare(self, *flags: str) -> Json:
+    def compare(self, *flags: str, rounds: int | None = None) -> Json:
+        """Returns the report. With `rounds`, it may include requests that have failed."""
         with tempfile.TemporaryDirectory() as out:
-            done = subprocess.run([self.program, "bench", "--compare", f"--repeat={self.rounds}",
-                                   f"--out={out}", *flags], stdout=subprocess.PIPE, text=True)
-            if done.returncode != 0:
+            done = subprocess.run([self.program, "bench", "--compare", f"--out={out}", *flags,
+                                   f"--repeat={rounds or self.rounds}"],
+                                  stdout=subprocess.PIPE, text=True)
+            if done.returncode not in ((0, 1) if rounds else (0,)):
                 sys.exit(f"{done.stdout}{' '.join(done.args)} exited with code {done.returncode}")
             files = {path.suffix: path.read_text() for path in Path(out).iterdir()}
         return {**json.loads(files[".json"]), "chart": files.get(".svg")}
@@ -57,9 +59,22 @@ class Comparisons:
                                    "--loads=set:64x1,get:16x32,hset:16x32,zadd:16x32,incr:16x32")}
 
     def apps(self) -> Json:
-        window = self.window if self.smoke else []
-        return {app: self.compare(f"--app={app}", f"--against={peer}", *window)["results"]
+        window = self.window if self.smoke else ["--duration=20s"]
+        own = {"sessions": ["--session-ttl=5s"], "kubernetes": ["--keys=30000"] * (not self.smoke)}
+        return {app: self.compare(f"--app={app}", f"--against={peer}", *window,
+                                  *own.get(app, []))["results"]
                 for app, peer in APP_PEERS.items()}
+
+    def churn(self, seconds: int) -> Json:
+        """Writes, deletes and expiry on a million keys: at the peak, and then at half of it."""
+        def run(duration: int, *flags: str) -> Json:
+            window = self.window if self.smoke else ["--keys=1000000", f"--duration={duration}s"]
+            report = self.compare("--app=sessions", "--get-percent=0", *window, *flags, rounds=1)
+            return {name: system["runs"][0] for name, system in report["results"].items()}
+
+        peak = run(max(seconds // 10, 1), "--leader")
+        rate = round(min(each["per_second"] for each in peak.values()) / 2)
+        return {"peak": peak, "half": run(seconds, f"--rate={rate}", "--against=redis")}
 
     def levels(self) -> Json:
         results: Json = {}
@@ -155,3 +170,16 @@ def render_apps(results: Json) -> str:
                                      for field in ("per_second", "p999_ms", "cpu_us_per_op"))]
          for app, systems in results.items() for name, own in systems.items()
          for peer in own.get("ratio_to", [])])
+
+
+def render_churn(results: Json) -> str:
+    def thirds(trend: Sequence[Json], field: str) -> str:
+        return ", ".join(f"{trend[(len(trend) - 1) * i // 3][field]:.0f}" for i in (1, 2, 3))
+
+    return table(
+        ["System", "Requests/s", "p99.9 / max ms", "Not ok", "Memory MiB", "Disk MiB"],
+        [[f"{name.split()[0]}, {load}", number(run["per_second"]),
+          f"{number(run['p999_ms'])} / {number(max(x['max_ms'] for x in run['trend']))}",
+          str(sum(run[field] for field in ("failed", "unknown", "never_sent", "wrong"))),
+          thirds(run["trend"], "memory_mib"), thirds(run["trend"], "disk_mib")]
+         for load, runs in results.items() for name, run in runs.items()])

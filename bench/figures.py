@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""Regenerates the tables of docs/benchmarks.md, and the table and chart of the README.
+"""Regenerates the tables of docs/benchmarks.md, and the tables and chart of the README.
 
 Run `sh tools/packages.sh test apps bench` first, and keep the machine idle. A finished section is
 saved in build/figures/ and replaces the text between its markers. A section that fails keeps its
@@ -24,9 +24,11 @@ import bullmq_rate
 import cold_data
 import collection_costs
 import command_costs
+import command_rates
 import comparisons
 import copy_rate
 import queue_failover
+import range_costs
 import script_rate
 import steady_latency
 from clusters import ROOT, prefer_downloaded_peers, require, version
@@ -36,6 +38,7 @@ from tables import Json
 PAGE, README, CHART = "docs/benchmarks.md", "README.md", "docs/throughput.svg"
 PEERS = ETCD, REDIS, VALKEY = "etcd", "redis-server", "valkey-server"
 STEADY_SECONDS = 600
+HEADLINES = {"throughput": comparisons.render_headline, "commands": command_rates.render_headline}
 
 
 @dataclass(frozen=True)
@@ -60,6 +63,12 @@ def sections(program: str, smoke: bool, seconds: int = STEADY_SECONDS) -> dict[s
         "distance": Section(compare.distance, comparisons.render_distance),
         "loads": Section(compare.loads, comparisons.render_loads, PEERS),
         "apps": Section(compare.apps, comparisons.render_apps, [ETCD, REDIS]),
+        "churn": Section(lambda: compare.churn(seconds), comparisons.render_churn, [REDIS]),
+        "commands": Section(lambda: command_rates.measure(program, 1, 5000) if smoke
+                            else command_rates.measure(program), command_rates.render,
+                            [REDIS, "redis-benchmark"]),
+        "ranges": Section(lambda: range_costs.measure(program, 1, 2000) if smoke
+                          else range_costs.measure(program), range_costs.render, [ETCD, "etcdctl"]),
         "levels": Section(compare.levels, comparisons.render_levels),
         "scripts": Section(lambda: script_rate.measure(program, 1 if smoke else script_rate.ROUNDS),
                            script_rate.render, ["redis-benchmark", "redis-cli"]),
@@ -109,9 +118,10 @@ def replace_block(text: str, name: str, content: str) -> str:
 
 def changed_files(name: str, section: Section, record: Json) -> dict[str, str]:
     files = {PAGE: replace_block((ROOT / PAGE).read_text(), name, block(section.render, record))}
-    if name == "throughput":
+    if name in HEADLINES:
         files[README] = replace_block((ROOT / README).read_text(), name,
-                                      block(comparisons.render_headline, record))
+                                      block(HEADLINES[name], record))
+    if name == "throughput":
         files[CHART] = record["results"]["chart"]
     return files
 
@@ -131,7 +141,7 @@ def main() -> int:
     parser.add_argument("--smoke", action="store_true",
                         help="measure briefly, omit the section build, and change no document")
     parser.add_argument("--steady-seconds", type=int, default=STEADY_SECONDS, metavar="N",
-                        help="the duration of each run of steady and steady-own")
+                        help="the duration of each run of steady, steady-own and churn")
     options = parser.parse_intermixed_args()
     if options.steady_seconds < 1:
         parser.error("--steady-seconds must be positive")

@@ -82,6 +82,17 @@ def cpu_seconds(pid: int) -> float:
     return sum(map(int, ticks)) / os.sysconf("SC_CLK_TCK")
 
 
+def cpu_when_idle(servers: Sequence[Server]) -> float:
+    """Waits until the servers use less than a tenth of a core. Returns their CPU seconds."""
+    deadline, before = time.monotonic() + PATIENCE, -1.0
+    while (used := sum(cpu_seconds(server.pid) for server in servers)) - before > 0.025:
+        if time.monotonic() > deadline:
+            sys.exit(f"the servers are still busy {PATIENCE} s after the load")
+        before = used
+        time.sleep(0.25)
+    return used
+
+
 def accepts_writes(port: int) -> bool:
     try:
         return Client(port).call("SET ready 1") == "OK"
