@@ -173,8 +173,10 @@ TEST_CASE("blocked pop: ioredis gets no error when it disconnects") {
   BlockingNode node(1);
   node.send(0, "client setinfo lib-name ioredis\r\nblpop q 0");
   node.sessions[0]->end_input();
-  node.settle();
+  std::string last;
+  node.sessions[0]->produce(last, 1 << 20);
   CHECK(node.heard(0) == "+OK|");
+  CHECK(last.empty());
   CHECK(node.sessions[0]->finished());
 }
 
