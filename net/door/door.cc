@@ -30,8 +30,8 @@ constexpr std::string_view kOnlyHttpText =
     "this listener serves only HTTP/1; use an address in --listen-client-urls";
 // A session is asked for more once this much or less waits in the socket's queue.
 constexpr std::size_t kQueueTargetBytes = 256 * 1024;
-// One turn can apply more writes than fit into a queue. A watcher would then fall behind for good,
-// so a queue that the socket has emptied is filled again.
+// One iteration of the event loop can produce more watch events than a queue holds. A queue that
+// the socket has emptied is therefore refilled, so that the watcher can keep up.
 constexpr int kRefillsPerConnection = 3, kRefillsPerTurn = 32;
 constexpr Micros kTickInterval = 100 * kMillisecond;
 // A client that takes nothing for this long while something waits for it is gone.

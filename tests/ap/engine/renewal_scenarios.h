@@ -451,14 +451,19 @@ inline std::string two_new_windows_meet() {
   return "node 2 waits for contents";
 }
 
-// Node 2 alone has the renewed contents, and gets the marks of the others only as it departs.
-inline std::string renewing_node_departs(bool is_removed) {
-  EngineWorld world(3);
+// Node 2 renews the hash s during a partition, and the other nodes expire it.
+inline void renew_on_isolated_node(EngineWorld& world) {
   redis(world, 0, "hset s user ann; expire s 1");
   world.run(50);
   world.cut({{0, 1}, {2}});
   redis(world, 2, "expire s 3600");
   world.run(4 * kSecondTicks);
+}
+
+// Node 2 alone has the renewed contents, and gets the marks of the others only as it departs.
+inline std::string renewing_node_departs(bool is_removed) {
+  EngineWorld world(3);
+  renew_on_isolated_node(world);
   world.exhaust_wal(2, true);
   world.heal();
   world.run(kSecondTicks);
@@ -499,11 +504,7 @@ inline std::string expired_collection_is_refilled(int members) {
 // that before it gets the renewal.
 inline std::string renewing_disk_leaves(bool is_removed) {
   EngineWorld world(3);
-  redis(world, 0, "hset s user ann; expire s 1");
-  world.run(50);
-  world.cut({{0, 1}, {2}});
-  redis(world, 2, "expire s 3600");
-  world.run(4 * kSecondTicks);
+  renew_on_isolated_node(world);
   world.cut({{0}, {1, 2}});
   world.run(3 * kSecondTicks);
   if (redis(world, 1, "hgetall s") != "user ann") return "the key is not restored";
