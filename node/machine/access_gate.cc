@@ -4,7 +4,6 @@
 #include <variant>
 
 #include "ap/engine/engine.h"
-#include "core/util/trace.h"
 #include "cp/engine/engine.h"
 #include "cp/state/access.h"
 #include "engine/access.h"
@@ -16,7 +15,6 @@ namespace {
 constexpr Micros kAccessDelayMax = 2 * kSecond;
 constexpr std::size_t kAccessDelayedMax = 1024;
 constexpr std::size_t kAccessDelayedBytesMax = std::size_t{8} << 20;
-constexpr Micros kAccessSaveRetry = 5 * kSecond;
 
 // The CP engine checks these at their position in the log, where the rules are always current.
 bool is_checked_in_log(const Request& request) {
@@ -60,7 +58,7 @@ const Auth& AccessGate::rules() const {
 
 void AccessGate::follow() {
   if (log_ != nullptr) follow_log();
-  if (save_ && (known_ || lost_data_) && groups_.now().monotonic >= retry_save_at_) save();
+  if (save_ && (known_ || lost_data_) && retry_.is_due(groups_.now().monotonic)) save();
 }
 
 void AccessGate::follow_log() {
@@ -95,11 +93,7 @@ void AccessGate::save() {
   Status done = bytes == saved_ ? Status() : save_(*bytes);
   // A crash before the next attempt would bring the old rules back.
   if (!done && !mutants::access_save_not_repeated) done = save_(*bytes);
-  if (!done) {
-    trace(Level::kError, "access_not_stored", done.error().context + "; retrying");
-    retry_save_at_ = groups_.now().monotonic + kAccessSaveRetry;
-    return;
-  }
+  if (!retry_.record(done, groups_.now().monotonic)) return;
   saved_ = std::move(bytes);
   saved_version_ = version;
 }

@@ -16,6 +16,7 @@
 #include "engine/engine.h"
 #include "engine/token.h"
 #include "node/machine/group_table.h"
+#include "node/machine/save_retry.h"
 #include "node/machine/wait_queue.h"
 
 namespace capstan::node {
@@ -89,7 +90,7 @@ class AccessGate {
 
   std::optional<std::pair<std::uint64_t, int>> saved_version_;
   std::optional<std::string> saved_;
-  Micros retry_save_at_ = 0;
+  SaveRetry retry_{"access_not_stored"};
 };
 
 }  // namespace capstan::node

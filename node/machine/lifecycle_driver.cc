@@ -7,14 +7,12 @@
 #include "ap/gossip/members.h"
 #include "ap/replica/unsalvaged.h"
 #include "core/util/hash.h"
-#include "core/util/trace.h"
 #include "cp/engine/engine.h"
 #include "node/machine/mutants.h"
 
 namespace capstan::node {
 namespace {
 
-constexpr Micros kLifecycleSaveRetry = 5 * kSecond;
 constexpr Micros kNewLogLeaderWait = 5 * kSecond;
 
 // A restored store has its data. It only waits for the other members.
@@ -263,12 +261,8 @@ void LifecycleDriver::set_gates() {
 }
 
 void LifecycleDriver::save(Micros now) {
-  if (!save_ || saved_ == lifecycle_.record() || now < retry_save_at_) return;
-  if (const Status done = save_(encode_lifecycle(lifecycle_.record())); !done) {
-    trace(Level::kError, "lifecycle_not_stored", done.error().context + "; retrying");
-    retry_save_at_ = now + kLifecycleSaveRetry;
-    return;
-  }
+  if (!save_ || saved_ == lifecycle_.record() || !retry_.is_due(now)) return;
+  if (!retry_.record(save_(encode_lifecycle(lifecycle_.record())), now)) return;
   saved_ = lifecycle_.record();
 }
 

@@ -15,6 +15,7 @@
 #include "core/util/result.h"
 #include "node/lifecycle/lifecycle.h"
 #include "node/machine/group_table.h"
+#include "node/machine/save_retry.h"
 
 namespace capstan::node {
 
@@ -70,7 +71,7 @@ class LifecycleDriver {
   std::function<Status(ByteView)> save_;
   std::optional<LifecycleRecord> saved_;
   Lifecycle lifecycle_;
-  Micros retry_save_at_ = 0;
+  SaveRetry retry_{"lifecycle_not_stored"};
   std::set<GroupId> stores_;  // that the lifecycle knows
   std::optional<std::uint64_t> members_version_;
   std::optional<Index> log_target_;

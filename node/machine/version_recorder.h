@@ -5,27 +5,25 @@
 // the cluster, so a failure does not stop the node.
 //
 // Invariants: the stored version never decreases. It equals the active version at most
-// kRetryInterval after the disk has recovered.
+// SaveRetry::kInterval after the disk has recovered.
 #pragma once
 
 #include <functional>
-#include <optional>
 
 #include "core/storage/identity.h"
 #include "core/util/time.h"
+#include "node/machine/save_retry.h"
 
 namespace capstan::node {
 
 class VersionRecorder {
  public:
-  static constexpr Micros kRetryInterval = 100 * kMillisecond;
-
   // Call this at an activation and at least once per tick. `store` writes an Identity durably.
   void update(const Identity& stored, ClusterVersion active, Micros now,
               const std::function<Status(const Identity&)>& store);
 
  private:
-  std::optional<Micros> retry_at_;
+  SaveRetry retry_{"cluster_version_not_stored"};
 };
 
 }  // namespace capstan::node

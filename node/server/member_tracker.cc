@@ -11,8 +11,6 @@
 namespace capstan::node {
 namespace {
 
-constexpr Micros kBootstrapRetry = 5 * kSecond;
-
 net::PeerAddress link_address(const ConfiguredMember& member) {
   return net::peer_address(member.id, member.name, member.peer, member.witness);
 }
@@ -52,13 +50,9 @@ Status MemberTracker::begin(const Identity& identity, const Machine& machine) {
 void MemberTracker::store_record(Micros now) {
   if (write_.valid()) {
     if (write_.wait_for(std::chrono::seconds(0)) != std::future_status::ready) return;
-    if (const Status stored = write_.get(); !stored) {
-      trace(Level::kWarn, "bootstrap_not_stored", stored.error().context + "; retrying");
-      plan_.bootstrap_is_stored = false;
-      retry_at_ = now + kBootstrapRetry;
-    }
+    if (!retry_.record(write_.get(), now)) plan_.bootstrap_is_stored = false;
   }
-  if (!has_record_ || now < retry_at_ || std::exchange(plan_.bootstrap_is_stored, true)) return;
+  if (!has_record_ || !retry_.is_due(now) || std::exchange(plan_.bootstrap_is_stored, true)) return;
   write_ = std::async(std::launch::async,
                       [path = config_.data_dir, record = plan_.bootstrap]() -> Status {
                         const auto directory = open_directory(path, false);

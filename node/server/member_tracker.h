@@ -9,6 +9,7 @@
 
 #include "net/peer/peer_transport.h"
 #include "node/machine/machine.h"
+#include "node/machine/save_retry.h"
 #include "node/startup/start.h"
 
 namespace capstan::node {
@@ -32,7 +33,7 @@ class MemberTracker {
   StartPlan& plan_;
   const ServeConfig& config_ = plan_.config;
   bool has_record_ = false;
-  Micros retry_at_ = 0;
+  SaveRetry retry_{"bootstrap_not_stored", Level::kWarn};
   std::future<Status> write_;
   std::optional<std::uint64_t> members_version_;
 };

@@ -15,6 +15,7 @@
 #include "node/admin/overview.h"
 #include "node/config/exit_codes.h"
 #include "node/config/listener_config.h"
+#include "node/machine/save_retry.h"
 #include "node/machine/version_recorder.h"
 #include "node/server/client_service.h"
 #include "node/server/descriptor_budget.h"
@@ -121,7 +122,8 @@ struct Node::Parts final : net::TurnUser, net::AdminHandler {
   NetworkFacts network;
   std::size_t clients_max = 0;
   VersionRecorder version_recorder;
-  Micros next_switch_store = 0;  // monotonic
+  bool switch_is_stored = false;
+  SaveRetry switch_retry{"switch_not_stored"};
 };
 
 Node::Node(std::unique_ptr<Parts> parts) : parts_(std::move(parts)) {}
@@ -209,13 +211,13 @@ void Node::Parts::store_cluster_version(ClusterVersion version) {
 }
 
 void Node::Parts::store_default_switch() {
-  if (!machine->rules().default_has_switched() || loop.now().monotonic < next_switch_store) return;
+  if (switch_is_stored || !machine->rules().default_has_switched()) return;
+  if (!switch_retry.is_due(loop.now().monotonic)) return;
   const Status stored = write_blocking("its mode switch", [this] {
     const SavedBytes file = open_state_file(config.data_dir, kSwitchedFile, stores.identity().node);
     return file.bytes ? Status() : file.save("");
   });
-  next_switch_store = stored ? INT64_MAX : loop.now().monotonic + 5 * kSecond;
-  if (!stored) trace(Level::kError, "switch_not_stored", stored.error().context + "; retrying");
+  switch_is_stored = switch_retry.record(stored, loop.now().monotonic);
 }
 
 void Node::Parts::make_machine(std::unique_ptr<Store> store) {

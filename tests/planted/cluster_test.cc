@@ -229,7 +229,7 @@ TEST_CASE("cluster mutants: SCAN and backups wait for their part of a sync") {
 }
 
 TEST_CASE("cluster mutants: expiry waits until a sync is merged") {
-  check_scenario_catches(ap::mutants::expiry_during_sync, expired_keys_arrive_in_sync);
+  check_scenario_catches(ap::mutants::expiry_during_sync, last_peer_leaves_during_merge);
 }
 
 TEST_CASE("cluster mutants: a stopping member waits for a long sync") {
@@ -308,6 +308,10 @@ TEST_CASE("cluster mutants: no second cluster runs beside a listed member with d
 TEST_CASE("cluster mutants: a restored member rejoins with a corrupted lifecycle record") {
   check_scenario_catches(node::mutants::restored_member_disowned,
                          [] { return restored_members_lose_records(Mode::kCp, 2); });
+}
+
+TEST_CASE("cluster mutants: a failed save of a state file is retried soon") {
+  check_scenario_catches(node::mutants::save_retried_late, rebuild_is_recorded_after_sync_errors);
 }
 
 TEST_CASE("cluster mutants: a failed save of the users is repeated at once") {

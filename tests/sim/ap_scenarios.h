@@ -282,4 +282,35 @@ inline std::string expired_keys_arrive_in_sync() {
   return has_scenario_key(world, reclaimer) ? "an expired key has lost its TTL" : "";
 }
 
+// A member merges a long sync of expired keys while its only peer is removed. No claim of a peer
+// then delays their expiry.
+inline std::string last_peer_leaves_during_merge() {
+  Options options = one_cell_per_slice();
+  options.sync_min = options.sync_max = 30 * kMillisecond;  // the disk paces the merge
+  QuietCluster world(Mode::kAp, 2, options);
+  const int first = world.cluster.node(0).id() < world.cluster.node(1).id() ? 0 : 1;
+  SimNode &reclaimer = world.cluster.node(first), &writer = world.cluster.node(1 - first);
+  world.cluster.net->drop = [](int, int, const node::PeerMessage& message) {
+    return QuietCluster::carries_ap_writes(message);
+  };
+  for (int i = 0; i < kScenarioKeys; ++i) {
+    writer.submit(redis_command({"set", scenario_key(i), "v", "px", "100"}), [](const Reply&) {});
+  }
+  world.cluster.wait(kSecond);
+  world.cluster.net->drop = nullptr;
+  const auto merges = [&] { return reclaimer.machine()->ap_engine()->fingerprint().merges_sync; };
+  REQUIRE(world.cluster.within(10 * kSecond, merges));
+  writer.crash(false);
+  world.cluster.wait(kSecond);
+  reclaimer.submit(
+      MemberChangeRequest{
+          .action = MemberChangeRequest::Action::kRemove, .member = writer.id(), .force = true},
+      [](const Reply&) {});
+  REQUIRE(world.cluster.within(5 * kSecond,
+                               [&] { return reclaimer.machine()->members().size() == 1; }));
+  REQUIRE(merges());
+  world.cluster.wait(20 * kSecond);
+  return has_scenario_key(world, first) ? "an expired key has lost its TTL" : "";
+}
+
 }  // namespace capstan::sim

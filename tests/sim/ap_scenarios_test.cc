@@ -41,6 +41,7 @@ TEST_CASE("ap: an interrupted sync does not restore deleted keys") {
 
 TEST_CASE("ap: keys that arrive expired in a long sync stay expired") {
   CHECK(expired_keys_arrive_in_sync() == "");
+  CHECK(last_peer_leaves_during_merge() == "");
 }
 
 }  // namespace

@@ -421,8 +421,8 @@ inline std::string lost_disk_has_confirmed() {
 }
 
 // One side of a partition renews a key, and the other expires it. After the heal, node 2 gets its
-// backlog at once, but its own writes leave late.
-inline std::string renewed_key_is_restored_late(int renewing_node) {
+// backlog at once, but its own writes leave late. `outlasts_wait`: later than it waits for them.
+inline std::string renewed_key_is_restored_late(int renewing_node, bool outlasts_wait = false) {
   QuietCluster world(Mode::kAp);
   REQUIRE(world.insist(0, redis_command({"set", "k", "v", "px", "2000"})));
   world.cluster.wait(500 * kMillisecond);
@@ -437,7 +437,9 @@ inline std::string renewed_key_is_restored_late(int renewing_node) {
   world.cluster.node(2).start();
   const auto is_ready = [&] { return world.cluster.node(2).machine()->ready(); };
   if (world.cluster.within(5 * kSecond, is_ready)) return "the node is ready too early";
+  if (outlasts_wait && !world.cluster.within(30 * kSecond, is_ready)) return "the wait has no end";
   world.cluster.net->drop = nullptr;
+  if (outlasts_wait) world.cluster.wait(15 * kSecond);
   if (!world.cluster.within(15 * kSecond, is_ready)) return "the node stays unready";
   if (!world.has_key(2, "k")) return "the ready node lacks the key";
   world.replace_disk(renewing_node);

@@ -96,7 +96,10 @@ TEST_CASE("readiness: a dead member is replaced in either order without a loss o
 }
 
 TEST_CASE("readiness: a returning node waits until renewed keys are restored") {
-  for (const int renewing : {0, 2}) CHECK(renewed_key_is_restored_late(renewing) == "");
+  for (const int renewing : {0, 2}) {
+    CHECK(renewed_key_is_restored_late(renewing) == "");
+    CHECK(renewed_key_is_restored_late(renewing, true) == "");
+  }
 }
 
 TEST_CASE("readiness: quorums overlap after hidden joins, and after a recovery by a quorum") {

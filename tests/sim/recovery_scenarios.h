@@ -107,4 +107,26 @@ inline std::string users_are_saved_after_sync_error() {
   return follower.machine()->access().rules().enabled() ? "" : "the node requires no login";
 }
 
+// A rebuilt node cannot record that at first. It later restarts without its peers.
+inline std::string rebuild_is_recorded_after_sync_errors() {
+  QuietCluster world(Mode::kAp);
+  REQUIRE(world.insist(0, PutRequest{.key = "k", .value = "v"}));
+  SimNode& rebuilt = world.cluster.node(2);
+  world.replace_disk(2);
+  int failures = 0;
+  rebuilt.set_disk_hook([&](const test::FaultFs::Call& call) -> std::optional<Error> {
+    if (call.op != test::FaultFs::Op::kSync || !call.path.contains(node::kLifecycleFile)) return {};
+    ++failures;
+    return Error{ErrorCode::kIo, "fdatasync: Input/output error (injected)"};
+  });
+  REQUIRE(world.becomes_ready(2));
+  REQUIRE(failures > 0);
+  rebuilt.set_disk_hook(nullptr);
+  world.cluster.wait(300 * kMillisecond);
+  rebuilt.crash(false);
+  world.set_links(2, &Network::block);
+  rebuilt.start();
+  return world.becomes_ready(2) ? "" : "the node is rebuilding again";
+}
+
 }  // namespace capstan::sim

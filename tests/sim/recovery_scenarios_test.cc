@@ -17,6 +17,10 @@ TEST_CASE("recovery: a node stores the cluster version when its disk has room ag
   CHECK(cluster_version_is_stored_late() == "");
 }
 
+TEST_CASE("recovery: the lifecycle record is saved soon after the disk has recovered") {
+  CHECK(rebuild_is_recorded_after_sync_errors() == "");
+}
+
 TEST_CASE("recovery: users and roles are saved in spite of one I/O error") {
   CHECK(users_are_saved_after_sync_error() == "");
 }

@@ -121,6 +121,7 @@ class SimNode final : public Node {
 
   // The process must end at that call, and must not believe its cache when it starts again.
   void fail_next_sync();
+  void set_disk_hook(test::FaultFs::Hook hook) { files_.disk.set_hook(std::move(hook)); }
   // Half of the syncs of WAL segments fail with ENOSPC until then.
   void deny_sync_space(Micros until);
   // No stall, no error to come.
