@@ -161,6 +161,13 @@ class KeyCopy {
       const OwnedReply probe = target_.call({"SISMEMBER", value_.key, longest_member_});
       if (probe.is_error("ERR")) return probe.error();
     }
+    // A stream entry is stored as one value, which has the limit of one argument.
+    if (task_.target.is_capstan() && largest_name_ == "XADD" && largest_bytes_ > kCommandBytes) {
+      constexpr std::size_t kLengthBytes = 3;
+      const std::string entry(largest_bytes_ + kLengthBytes * largest_arguments_.size(), ' ');
+      const OwnedReply probe = target_.call({"ECHO", entry});
+      if (probe.is_error("ERR")) return probe.error();
+    }
     return begin_key(largest_name_, largest_arguments_, "DISCARD");
   }
 

@@ -23,6 +23,8 @@ class MeteredStore final : public DataStore {
  public:
   MeteredStore(DataStore& store, RequestBudget& budget) : store_(store), budget_(budget) {}
 
+  const RequestBudget& budget() const { return budget_; }
+
   DataContext& context() override { return store_.context(); }
   const DataContext& context() const override { return store_.context(); }
 
@@ -180,6 +182,11 @@ DataResult run_metered(RequestBudget& budget, DataStore& store, const Command& c
 }
 
 }  // namespace
+
+std::uint64_t written_by_request(const DataStore& store) {
+  const auto* metered = dynamic_cast<const MeteredStore*>(&store);
+  return metered != nullptr ? metered->budget().written() : 0;
+}
 
 void run_within(RequestBudget& budget, DataStore& store,
                 const std::function<void(DataStore&)>& command) {

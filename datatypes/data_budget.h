@@ -19,4 +19,7 @@ void run_within(RequestBudget& budget, DataStore& store,
 // The result is meaningless if the budget is exceeded. The caller charges it if it keeps it.
 DataResult run_data(RequestBudget& budget, DataStore& store, const DataRequest& request);
 
+// The bytes that the request of a running command has written so far; 0 without a budget.
+std::uint64_t written_by_request(const DataStore& store);
+
 }  // namespace capstan

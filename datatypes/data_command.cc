@@ -24,6 +24,7 @@
 #include "datatypes/data_scores.h"
 #include "datatypes/data_sets.h"
 #include "datatypes/data_sketch.h"
+#include "datatypes/glob.h"
 #include "datatypes/key_removal.h"
 #include "datatypes/list_commands.h"
 #include "datatypes/name_index.h"
@@ -202,7 +203,25 @@ DataResult type(DataStore& store, const Args& args) {
   return {DataWord{"none"}};
 }
 
-// LIST from to limit: keys and their types, in turns. `to` empty: to the end.
+constexpr std::size_t kListPatternAt = 4, kPartPatternAt = 5;
+
+// Returns the pairs unfiltered, unless matching their names would exceed the limit of a pattern.
+DataResult checked_listing(const DataStore& store, std::vector<DataResult> pairs,
+                           std::span<const std::string> pattern) {
+  if (pattern.empty()) return {std::move(pairs)};
+  if (pattern.size() > 1) return error("ERR syntax error");
+  GlobMatcher glob(pattern.front());
+  for (std::size_t i = 0; i < pairs.size(); i += 2) {
+    const auto& name = std::get<std::string>(pairs[i].value);
+    store.charge_work(name.size());
+    glob.matches(name);
+    if (glob.exceeded()) return limit_error(GlobMatcher::limit_error());
+    SlicedTask::count_work(1 + name.size() / kBytesPerWork);
+  }
+  return {std::move(pairs)};
+}
+
+// LIST from to limit [pattern]: keys and their types, in turns. `to` empty: to the end.
 DataResult list(DataStore& store, const Args& args) {
   const std::string &from = args[1], &to = args[2];
   const auto limit = static_cast<std::size_t>(integer(args[3]).value_or(0));
@@ -234,7 +253,7 @@ DataResult list(DataStore& store, const Args& args) {
     all.push_back({key});
     all.push_back({std::string(type)});
   }
-  return {std::move(all)};
+  return checked_listing(store, std::move(all), std::span(args).subspan(kListPatternAt));
 }
 
 // FLUSH from to: deletes the first keys of a range, with a bounded amount of work. Returns the
@@ -279,7 +298,7 @@ DataResult memory_usage(DataStore& store, const Args& args) {
   return number(total);
 }
 
-// PART key type from limit: elements of a collection and their values, in turns.
+// PART key type from limit [pattern]: elements of a collection and their values, in turns.
 DataResult part(DataStore& store, const Args& args) {
   if (args[2].empty()) return error("ERR syntax error");
   const auto type = static_cast<DataType>(args[2].at(0));
@@ -294,7 +313,7 @@ DataResult part(DataStore& store, const Args& args) {
     all.push_back({std::string(value)});
     return --left > 0;
   });
-  return {std::move(all)};
+  return checked_listing(store, std::move(all), std::span(args).subspan(kPartPatternAt));
 }
 
 // ---- Hashes -------------------------------------------------------------------------------------
@@ -440,7 +459,7 @@ constexpr std::array kCommands = std::to_array<DataCommand>({
     {"json.objlen", -2, kReads, 1, 1, 1, 0, json_objlen, {kRead}},
     {"json.set", -4, kAdds, 1, 1, 1, 0, json_set, {kWrite}, KeyType::kJson},
     {"json.type", -2, kReads, 1, 1, 1, 0, json_type, {kRead}},
-    {"list", 4, kReads, 0, 0, 0, 0, list, {kRead}},
+    {"list", -4, kReads, 0, 0, 0, 0, list, {kRead}},
     {"max.get", 2, kReads, 1, 1, 1, 0, max_get, {kRead}},
     {"max.set", 3, kAdds, 1, 1, 1, 0, max_set, {kBoth}, KeyType::kRegister},
     {"memory.usage", 3, kReads, 1, 1, 1, 0, memory_usage, {kRead}, {}, kPlainShape, kSince2},
@@ -449,7 +468,7 @@ constexpr std::array kCommands = std::to_array<DataCommand>({
     {"msetnx", -3, kAdds, 1, -1, 2, 0, msetnx, {kBoth}, KeyType::kString, kPlainShape, kSince2},
     {"mv.get", 2, kReads, 1, 1, 1, 0, mv_get, {kRead}},
     {"mv.set", -3, kAdds, 1, 1, 1, 0, mv_set, {kWrite}, KeyType::kRegister},
-    {"part", 5, kReads, 1, 1, 1, 0, part, {kRead}},
+    {"part", -5, kReads, 1, 1, 1, 0, part, {kRead}},
     {"persist", 2, kAdds, 1, 1, 1, 0, persist, {kWrite}},
     {"pexpire", -3, kAdds, 1, 1, 1, 0, pexpire, {kWrite}},
     {"pexpireat", -3, kAdds, 1, 1, 1, 0, pexpire, {kWrite}},
@@ -582,6 +601,12 @@ const DataCommand* find_data_command(std::string_view name) {
   if (last != nullptr && last->name == name) return last;
   static const NameIndex<DataCommand> index(data_commands());
   return last = index.find(name);
+}
+
+bool checks_pattern(const DataRequest& request) {
+  const std::vector<std::string>& args = request.args;
+  return (args[0] == "list" && args.size() > kListPatternAt) ||
+         (args[0] == "part" && args.size() > kPartPatternAt);
 }
 
 const DataCommand* command_of(const DataRequest& request) {

@@ -87,6 +87,9 @@ const DataCommand* find_data_command(std::string_view name);
 // `by` added to what is there as text; a text that is no number stays.
 std::string sum_text(const std::string& text, std::int64_t by);
 
+// Whether it is a listing with a glob pattern, which requires cluster version 4.
+bool checks_pattern(const DataRequest& request);
+
 // Null: what was asked is none, or does not have its shape.
 const DataCommand* command_of(const DataRequest& request);
 // It must be one, and checked (engine/request_check.h). A key that has ended is not there for it; one

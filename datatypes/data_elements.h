@@ -127,7 +127,7 @@ class Elements {
   std::string at(const std::string& element) const { return concat(name_, element); }
   const std::string& name() const { return name_; }
   bool can_hold(ByteView element) const {
-    return fits_row_name(name_, element.size(), store_.context().allows_large_members());
+    return fits_row_name(name_, element.size(), store_.context().version_4());
   }
 
   std::string end() const { return end_of_collection(name_); }

@@ -7,6 +7,7 @@
 #include <utility>
 
 #include "core/util/coding.h"
+#include "datatypes/json_format.h"
 #include "datatypes/json_path.h"
 
 namespace capstan::data {
@@ -349,10 +350,22 @@ DataResult json_get(DataStore& store, const Args& args) {
   const Document document(store, args[1]);
   if (!document.usable()) return wrong_type();
   std::size_t first = 2;
-  while (first + 1 < args.size() &&
-         (is(args[first], "indent") || is(args[first], "newline") || is(args[first], "space"))) {
-    first += 2;
+  JsonFormat format;
+  for (; first + 1 < args.size(); first += 2) {
+    ByteView* const option = is(args[first], "indent")    ? &format.indent
+                             : is(args[first], "newline") ? &format.newline
+                             : is(args[first], "space")   ? &format.space
+                                                          : nullptr;
+    if (option == nullptr) break;
+    *option = args[first + 1];
   }
+  const auto reply = [&](const Json& value) -> DataResult {
+    if (first == 2 || !store.context().version_4()) return {text_of(value)};
+    std::optional<std::string> text = format.apply(text_of(value));
+    store.charge_work(text ? text->size() : JsonFormat::kAddedBytesMax);
+    if (text) return {*std::move(text)};
+    return limit_error("ERR refused: INDENT, NEWLINE and SPACE can add at most 16 MiB to a reply");
+  };
   std::vector<std::string> paths(args.begin() + static_cast<std::ptrdiff_t>(first), args.end());
   if (paths.empty()) paths.emplace_back(".");
   bool lists = false;
@@ -368,10 +381,10 @@ DataResult json_get(DataStore& store, const Args& args) {
     std::optional<Json> value = read_at(document, *read_place(paths[i]));
     if (!value && !lists) return no_such_place(paths[i]);
     if (lists) value = value ? Json::array({*std::move(value)}) : Json::array();
-    if (paths.size() == 1) return {text_of(*value)};
+    if (paths.size() == 1) return reply(*value);
     all[paths[i]] = *std::move(value);
   }
-  return {text_of(all)};
+  return reply(all);
 }
 
 // JSON.MGET path key...; the door puts them in this order.

@@ -37,8 +37,8 @@ class DataContext {
   // of that release.
   virtual bool legacy_rules() const { return false; }
 
-  // Whether a member or field may have kMemberBytesMax.
-  virtual bool allows_large_members() const { return false; }
+  // From cluster version 4, a member may have kMemberBytesMax, and JSON.GET formats its reply.
+  virtual bool version_4() const { return false; }
   virtual bool has_streams() const { return false; }
 
   // Whether any key has a TTL (datatypes/expiry.h).

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <vector>
 
+#include "datatypes/data_budget.h"
 #include "datatypes/data_elements.h"
 #include "datatypes/data_expiry.h"
 
@@ -11,6 +12,15 @@ namespace {
 
 bool changes_generations(const DataStore& store) {
   return store.context().decides() && !store.context().legacy_rules();
+}
+
+// A script or transaction that deletes many small collections would exceed the write limit. Once
+// it has written much, it therefore retires them. This rule is part of the Raft log format.
+bool retires_to_save_writes(const DataStore& store, std::size_t rows) {
+  constexpr std::size_t kRowsToRetire = 2;
+  constexpr std::uint64_t kInlineBytesMax = std::uint64_t{4} << 20;
+  return rows > kRowsToRetire && store.context().version_4() &&
+         written_by_request(store) > kInlineBytesMax;
 }
 
 // Generation 0 can be used again only when no row of any generation is left.
@@ -71,7 +81,7 @@ bool remove_key(DataStore& store, const std::string& key, RemovalCause cause,
     }
   }
   if (live.empty()) return has_string;
-  if (rows <= allowance) {
+  if (rows <= allowance && !retires_to_save_writes(store, rows)) {
     allowance -= rows;
     each_row(store, key, erase);
     if (generation > 0) release_generation(store, key);

@@ -1,7 +1,7 @@
 // The layout of a script's input (notation: core/util/coding.h).
 //
 //   u8 RESP version, u64 seed, v Unix time in microseconds, list(b key), list(b argument),
-//   [from cluster version 4: u8 database]
+//   [from cluster version 4: u8 database, [b subscriptions]]
 //
 // A replay runs the script again. The sandbox's libraries, memory layout and charges, and the
 // replies of the commands, are therefore part of the log format.
@@ -61,6 +61,7 @@ DataRequest ScriptCall::request() const {
     for (const ByteView item : *list) put_bytes(input, item);
   }
   if (database) put_u8(input, static_cast<std::uint8_t>(*database));
+  if (database && !subscriptions.empty()) put_bytes(input, subscriptions);
   DataRequest out;
   out.args.reserve(kFirstKey + keys.size());
   out.args.emplace_back(kScriptRows[read_only ? 0 : 1].name);
@@ -88,6 +89,7 @@ std::optional<ScriptCall> ScriptCall::of(const DataRequest& request) {
     for (; left > 0 && in.ok(); --left) list->push_back(in.bytes());
   }
   if (in.left() > 0 && call.database.emplace(in.u8()) >= kDatabases) return std::nullopt;
+  if (in.left() > 0) call.subscriptions = in.bytes();
   const bool valid = in.done() && call.received >= 0 && (call.protocol == 2 || call.protocol == 3);
   return valid ? std::optional(std::move(call)) : std::nullopt;
 }

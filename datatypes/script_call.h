@@ -29,6 +29,7 @@ struct ScriptCall {
   std::uint64_t seed = 0;
   Micros received = 0;                       // Unix time
   std::optional<std::size_t> database = {};  // see net/resp/resp_database.h
+  ByteView subscriptions = {};  // only with `database`; see net/resp/resp_channel_snapshot.h
 
   DataRequest request() const;
   // The result refers to the request. Nullopt: the input is malformed.

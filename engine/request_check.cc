@@ -54,6 +54,8 @@ std::size_t longest_argument(const TxnRequest& txn) {
       [&](const TxnRequest& nested) { longest = std::max(longest, longest_argument(nested)); },
       [&](const PutRequest& put) { longest = std::max(longest, put.value.size()); },
       [&](const DataRequest& data) {
+        // The input of a script packs many arguments. Its commands are checked when they run.
+        if (data.script != nullptr) return;
         for (const std::string& arg : data.args) longest = std::max(longest, arg.size());
       },
       [](const auto&) {}};
@@ -61,6 +63,25 @@ std::size_t longest_argument(const TxnRequest& txn) {
     for (const RequestOp& op : *branch) std::visit(measure, op.op);
   }
   return longest;
+}
+
+Problem check_arguments(const TxnRequest& txn, const InputLimits& limits) {
+  const std::size_t bytes = longest_argument(txn);
+  if (bytes <= limits.request_bytes) return std::nullopt;
+  return Refusal{Reason::kTooLarge, "an argument is " + std::to_string(bytes) +
+                                        " bytes; the limit is " +
+                                        std::to_string(limits.request_bytes)};
+}
+
+Problem check_size(const RequestBody& body, const InputLimits& limits, ClusterVersion active) {
+  const std::size_t bytes = request_bytes(body);
+  if (bytes <= limits.request_bytes) return std::nullopt;
+  const auto* txn = std::get_if<TxnRequest>(&body);
+  const bool is_ordered = txn != nullptr && txn->in_order;
+  const std::size_t limit = is_ordered ? limits.ordered_bytes(active) : limits.request_bytes;
+  if (is_ordered && bytes <= limit) return check_arguments(*txn, limits);
+  return Refusal{Reason::kTooLarge, "the request is " + std::to_string(bytes) +
+                                        " bytes; the limit is " + std::to_string(limit)};
 }
 
 // ---- Shape --------------------------------------------------------------------------------------
@@ -325,9 +346,9 @@ Problem collect_writes(const TxnRequest& txn, const std::vector<RequestOp>& ops,
   return std::nullopt;
 }
 
-Problem check_outer_txn(const TxnRequest& txn, const InputLimits& limits, bool large_members) {
-  const std::size_t limit = txn.in_order ? kTxnOpsMaxInOrder : limits.txn_ops;
-  if (Problem bad = check_txn(txn, limit, limit, 1, large_members)) return bad;
+Problem check_outer_txn(const TxnRequest& txn, const InputLimits& limits, ClusterVersion active) {
+  const std::size_t limit = txn.in_order ? ordered_ops_max(active) : limits.txn_ops;
+  if (Problem bad = check_txn(txn, limit, limit, 1, active >= ClusterVersion::k4)) return bad;
   Writes success, failure;
   if (Problem bad = collect_writes(txn, txn.success, success)) return bad;
   return collect_writes(txn, txn.failure, failure);
@@ -345,6 +366,7 @@ std::pair<ClusterVersion, std::string_view> required_version(const TxnRequest& t
         required = std::max(required, required_version(*nested));
       } else if (const auto* data = std::get_if<DataRequest>(&op.op)) {
         required = std::max(required, {command_of(*data)->since, command_of(*data)->name});
+        if (checks_pattern(*data)) required = {ClusterVersion::k4, "a listing with a pattern"};
       }
     }
   }
@@ -395,12 +417,8 @@ std::optional<Refusal> check_script_command(const RequestBody& command,
                                             const RequestLimits& limits) {
   if (!limits.version_4) return check_request(command, limits.input);
   const auto& txn = std::get<TxnRequest>(command);
-  if (const std::size_t bytes = longest_argument(txn); bytes > limits.input.request_bytes) {
-    return Refusal{Reason::kTooLarge, "an argument is " + std::to_string(bytes) +
-                                          " bytes; the limit is " +
-                                          std::to_string(limits.input.request_bytes)};
-  }
-  return check_outer_txn(txn, limits.input, true);
+  if (Problem bad = check_arguments(txn, limits.input)) return bad;
+  return check_outer_txn(txn, limits.input, ClusterVersion::k4);
 }
 
 std::optional<Refusal> check_cluster_version(const RequestBody& body, ClusterVersion active) {
@@ -430,15 +448,10 @@ std::size_t request_bytes(const RequestBody& body) {
 }
 
 std::optional<Refusal> check_request(const RequestBody& body, const InputLimits& limits,
-                                     bool large_members) {
-  const std::size_t bytes = request_bytes(body);
-  if (bytes > limits.request_bytes) {
-    return Refusal{Reason::kTooLarge, "the request is " + std::to_string(bytes) +
-                                          " bytes; the limit is " +
-                                          std::to_string(limits.request_bytes)};
-  }
+                                     ClusterVersion active) {
+  if (Problem bad = check_size(body, limits, active)) return bad;
   return std::visit(
-      Overloaded{[&](const TxnRequest& txn) { return check_outer_txn(txn, limits, large_members); },
+      Overloaded{[&](const TxnRequest& txn) { return check_outer_txn(txn, limits, active); },
                  [](const auto& r) { return check(r); }},
       body);
 }
@@ -448,7 +461,7 @@ std::optional<Refusal> check_request(const RequestBody& body, InputLimits config
   if (mode == Mode::kAp) {
     configured.request_bytes = std::min(configured.request_bytes, kRequestBytesMax);
   }
-  if (Problem bad = check_request(body, configured, active >= ClusterVersion::k4)) return bad;
+  if (Problem bad = check_request(body, configured, active)) return bad;
   const bool is_raised = configured.at_least_default() != InputLimits();
   if (is_raised && mode == Mode::kCp && active < ClusterVersion::k2) {
     if (Problem bad = check_request(body)) {

@@ -22,7 +22,7 @@ std::size_t request_bytes(const RequestBody& body);
 //   errors  kTooLarge, kKeyMissing, kKeyNotFound (an operation that is none), kValueProvided,
 //           kLeaseProvided, kLeaseTtlTooLarge, kTooManyOps, kDuplicateKey
 std::optional<Refusal> check_request(const RequestBody& body, const InputLimits& limits = {},
-                                     bool large_members = false);
+                                     ClusterVersion active = ClusterVersion::k1);
 // Also applies check_cluster_version(). A size limit above the default applies only to CP keys, and
 // CP keys get raised limits only from cluster version 2.
 std::optional<Refusal> check_request(const RequestBody& body, InputLimits configured, Mode mode,

@@ -43,7 +43,7 @@ class ReplicaData final : public EngineStore {
     return counter.live() && counter.kind() == CounterKind::kInteger;
   }
   bool merges_floats() const override { return replica_.cluster_version() >= ClusterVersion::k2; }
-  bool allows_large_members() const override { return cluster_version() >= ClusterVersion::k4; }
+  bool version_4() const override { return cluster_version() >= ClusterVersion::k4; }
   void add_up_to(const std::string& name, const std::string& sum, CounterKind kind) override {
     wrote(replica_.add_up_to(name, sum, kind));
   }

@@ -87,6 +87,7 @@ struct TxnRequest {
 struct SharedScript {
   std::string digest;  // SHA-1, in hexadecimal
   std::string source;  // empty in a Raft command that names a stored script
+  bool names_pubsub = false;  // not logged; see net/resp/resp_channel_snapshot.h
 };
 // A command on numbers and collections, as Redis's clients give it: its name in lower case, then
 // its arguments (datatypes/data_command.h). Only within a transaction in order.

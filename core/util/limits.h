@@ -19,14 +19,26 @@ inline constexpr std::size_t kRequestIdBytesMax = 256;  // that a client gave it
 inline constexpr std::size_t kTxnOpsMax = 128;
 inline constexpr std::size_t kTxnOpsMaxInOrder = 65'536;  // Redis's clients join thousands
 inline constexpr std::size_t kTxnDepthMax = 8;
+// An ordered transaction, such as a Redis command or MULTI, from cluster version 4.
+inline constexpr std::size_t kBulkBytesMax = 10 * 1024 * 1024;
+inline constexpr std::size_t kBulkOpsMax = 250'000;
+
+constexpr std::size_t ordered_ops_max(ClusterVersion active) {
+  return active >= ClusterVersion::k4 ? kBulkOpsMax : kTxnOpsMaxInOrder;
+}
 
 // --max-request-bytes and --max-txn-ops. Only the node that receives a request checks them, so the
 // members of a cluster may differ. Formats allow up to kInputLimitsMax from cluster version 2.
 struct InputLimits {
   std::size_t request_bytes = kRequestBytesMax;
   std::size_t txn_ops = kTxnOpsMax;
+  std::size_t bulk_bytes = kBulkBytesMax;  // 0 if --max-request-bytes is given; never logged
   friend bool operator==(const InputLimits&, const InputLimits&) = default;
 
+  // The limit of an ordered transaction. `request_bytes` still limits each of its arguments.
+  std::size_t ordered_bytes(ClusterVersion active) const {
+    return active >= ClusterVersion::k4 && bulk_bytes > request_bytes ? bulk_bytes : request_bytes;
+  }
   InputLimits at_least_default() const {
     return {request_bytes > kRequestBytesMax ? request_bytes : kRequestBytesMax,
             txn_ops > kTxnOpsMax ? txn_ops : kTxnOpsMax};
@@ -138,6 +150,7 @@ inline constexpr std::size_t kFatesMax = 1'000'000;  // writes one request may a
 inline constexpr std::size_t kEpisodesKept = 16;
 
 static_assert(kInputLimitsMax.request_bytes < kFrameBytesMax, "a request must fit into one frame");
+static_assert(kBulkBytesMax <= kInputLimitsMax.request_bytes);
 static_assert(kEntryBytesMax <= kRequestBytesMax);
 static_assert(kFrameBytesMax < kWalGroupBytesMax, "what a peer sends can be one record");
 static_assert(kWalSegmentBytesMin >= 4096 + kEntryBytesMax);

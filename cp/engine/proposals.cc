@@ -77,10 +77,13 @@ std::optional<Refusal> Proposals::encode(Request& request, const Who& who, Write
   write.command = encode_command({ctx_.actor, {last_sequence_}}, request.request_id, request.body,
                                  who.value_or(std::nullopt), ctx_.machine.keyspaces().last_epoch(),
                                  limits, channels);
-  // A mode switch carries values that another node has accepted.
-  const std::size_t bytes_max = request.caller.node_itself && is_version_2
-                                    ? kInputLimitsMax.request_bytes + kEntryBytesMax
-                                    : input.request_bytes;
+  std::size_t bytes_max = input.request_bytes;
+  if (request.caller.node_itself && is_version_2) {
+    // A mode switch carries values that another node has accepted.
+    bytes_max = kInputLimitsMax.request_bytes + kEntryBytesMax;
+  } else if (txn != nullptr && txn->in_order) {
+    bytes_max = std::max(bytes_max, ctx_.config.input_limits.ordered_bytes(version));
+  }
   if (write.command.size() > bytes_max + kKeyBytesMax) {
     return Refusal{Reason::kTooLarge,
                    "refused: the request is larger than " + std::to_string(bytes_max) + " bytes"};

@@ -15,6 +15,7 @@
 //   the same, and is followed by the permitted channels as list(b key, b end).
 // - It also adds the operation 26, a call of a shared script (cp/state/script_store.h). That is a
 //   Redis command, b digest and b source. The source is empty if the script is stored.
+// - It also raises the longest list of an ordered transaction from 65,536 to 250,000.
 // - An auth secret is a libsodium password hash, or the 32-byte token key for action 0 (enable).
 // - A member change (kind 13) is only forwarded to the leader, which appends a configuration
 //   (cp/raft/config.cc) instead. That lists the last 1,000 removals in order.
@@ -218,7 +219,7 @@ void operation_fields(FieldReader io, RequestOp& op, std::size_t depth);
 
 // The kind determines `in_order`.
 void fields(auto io, Like<TxnRequest> auto& txn, std::size_t depth = 1) {
-  const std::size_t most = kTxnOpsMaxInOrder;  // decode_command() applies the command's limit
+  const std::size_t most = kBulkOpsMax;  // decode_command() applies the command's limit
   const auto operation = [depth](auto stream, auto& op) { operation_fields(stream, op, depth); };
   io.list(txn.compare, kAsCompare, most);
   io.list(txn.success, operation, most);

@@ -17,11 +17,11 @@ namespace capstan::cp {
 class MvccData final : public EngineStore {
  public:
   // `has_limits`: the command has a budget, which a node adds only at cluster version 2.
-  MvccData(Mvcc& mvcc, const Leases& leases, bool has_limits = false, bool large_members = false)
+  MvccData(Mvcc& mvcc, const Leases& leases, bool has_limits = false, bool version_4 = false)
       : mvcc_(mvcc),
         lease_time_(leases.facts().time),
         legacy_(!has_limits && !mvcc.clock().absolute()),
-        large_members_(large_members) {}
+        version_4_(version_4) {}
 
   // The last revision that changed the key's string, collections, expiry time or existence.
   Revision last_change(const std::string& key) const;
@@ -46,7 +46,7 @@ class MvccData final : public EngineStore {
 
   bool decides() const override { return true; }
   bool legacy_rules() const override { return legacy_; }
-  bool allows_large_members() const override { return large_members_; }
+  bool version_4() const override { return version_4_; }
   bool has_streams() const override { return tally_of(table(), kStreamIndex) > 0; }
   bool chunks_by_size() const override { return false; }
   std::string unique_name() const override;
@@ -78,7 +78,7 @@ class MvccData final : public EngineStore {
   Mvcc& mvcc_;
   const Micros lease_time_;
   const bool legacy_;
-  const bool large_members_;
+  const bool version_4_;
 };
 
 }  // namespace capstan::cp

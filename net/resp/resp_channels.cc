@@ -21,15 +21,40 @@ std::optional<Refusal> check_channel(const Handler& node, ByteView name) {
   return std::nullopt;
 }
 
-void write_channel_names(RespWriter& out, ByteView pattern, Handler& node, const Caller& caller,
-                         const pubsub::Broker& broker) {
-  GlobMatcher glob{std::string(pattern)};
-  std::vector<ByteView> names;
-  for (const ByteView name : broker.names(pubsub::Topic::Kind::kChannel)) {
-    if (is_notification_channel(name)) continue;
-    if (glob.matches(name) && !check_receive(node, caller, name)) names.push_back(name);
+class CurrentChannels final : public ChannelView {
+ public:
+  CurrentChannels(Handler& node, const Caller& caller, const pubsub::Broker& broker)
+      : node_(node), caller_(caller), broker_(broker) {}
+
+  std::vector<ByteView> channels() const override {
+    std::vector<ByteView> names;
+    for (const ByteView name : broker_.names(pubsub::Topic::Kind::kChannel)) {
+      if (!check_receive(node_, caller_, name)) names.push_back(name);
+    }
+    return names;
   }
-  if (glob.exceeded()) return out.error(GlobMatcher::limit_error());
+  std::uint64_t subscribers(ByteView channel) const override {
+    return broker_.count({pubsub::Topic::Kind::kChannel, std::string(channel)});
+  }
+  std::uint64_t patterns() const override {
+    return broker_.names(pubsub::Topic::Kind::kPattern).size();
+  }
+
+ private:
+  Handler& node_;
+  const Caller& caller_;
+  const pubsub::Broker& broker_;
+};
+
+bool counts_subscribers(const RespArgs& args) {
+  return is_word(args[1], "numsub") || is_word(args[1], "shardnumsub");
+}
+
+void write_channel_names(RespWriter& out, ByteView pattern, std::vector<ByteView> names) {
+  GlobMatcher glob{std::string(pattern)};
+  std::erase_if(
+      names, [&](ByteView name) { return is_notification_channel(name) || !glob.matches(name); });
+  if (glob.exceeded()) return out.limit_error(GlobMatcher::limit_error());
   out.array(names.size());
   for (const ByteView name : names) out.bulk(name);
 }
@@ -90,29 +115,38 @@ std::optional<Refusal> check_receive(Handler& node, const Caller& caller, ByteVi
   return node.denied(caller, RangeRequest{.range = {std::string(channel), ""}});
 }
 
-std::optional<Refusal> write_pubsub(RespWriter& out, const RespArgs& args, Handler& node,
-                                    const Caller& caller, const pubsub::Broker& broker) {
-  using enum pubsub::Topic::Kind;
-  if (auto refusal = node.denied(caller, StatusRequest{.needs_login = true})) return refusal;
-  if ((is_word(args[1], "channels") || is_word(args[1], "shardchannels")) && args.size() <= 3) {
-    write_channel_names(out, args.size() == 3 ? args[2] : "*", node, caller, broker);
+bool lists_channels(const RespArgs& args) {
+  return (is_word(args[1], "channels") || is_word(args[1], "shardchannels")) && args.size() <= 3;
+}
+
+void write_pubsub(RespWriter& out, const RespArgs& args, const ChannelView& view) {
+  if (lists_channels(args)) {
+    write_channel_names(out, args.size() == 3 ? args[2] : "*", view.channels());
   } else if (is_word(args[1], "numpat") && args.size() == 2) {
-    out.number(std::ssize(broker.names(kPattern)));
-  } else if (is_word(args[1], "numsub") || is_word(args[1], "shardnumsub")) {
+    out.number(static_cast<std::int64_t>(view.patterns()));
+  } else if (counts_subscribers(args)) {
     const auto channels = std::span(args).subspan(2);
-    for (const ByteView channel : channels) {
-      if (auto refusal = check_receive(node, caller, channel)) return refusal;
-    }
     out.array(2 * channels.size());
     for (const ByteView channel : channels) {
       out.bulk(channel);
-      out.number(static_cast<std::int64_t>(broker.count({kChannel, std::string(channel)})));
+      out.number(static_cast<std::int64_t>(view.subscribers(channel)));
     }
   } else {
     out.error(
         "ERR PUBSUB supports only [SHARD]CHANNELS [pattern], [SHARD]NUMSUB [channel ...] and "
         "NUMPAT");
   }
+}
+
+std::optional<Refusal> write_pubsub(RespWriter& out, const RespArgs& args, Handler& node,
+                                    const Caller& caller, const pubsub::Broker& broker) {
+  if (auto refusal = node.denied(caller, StatusRequest{.needs_login = true})) return refusal;
+  if (counts_subscribers(args)) {
+    for (const ByteView channel : std::span(args).subspan(2)) {
+      if (auto refusal = check_receive(node, caller, channel)) return refusal;
+    }
+  }
+  write_pubsub(out, args, CurrentChannels(node, caller, broker));
   return std::nullopt;
 }
 

@@ -8,6 +8,7 @@
 #include <optional>
 #include <string>
 #include <string_view>
+#include <vector>
 
 #include "datatypes/databases.h"
 #include "net/pubsub/broker.h"
@@ -38,7 +39,19 @@ std::optional<Refusal> check_subscribe(Handler& node, const Caller& caller, Byte
                                        bool is_pattern);
 std::optional<Refusal> check_receive(Handler& node, const Caller& caller, ByteView channel);
 
-// PUBSUB. It writes nothing if it returns a refusal. It reveals only readable channels.
+// The subscriptions that one caller may see.
+class ChannelView {
+ public:
+  virtual ~ChannelView() = default;
+  virtual std::vector<ByteView> channels() const = 0;  // sorted
+  virtual std::uint64_t subscribers(ByteView channel) const = 0;
+  virtual std::uint64_t patterns() const = 0;
+};
+
+// Whether a PUBSUB command visits all channels.
+bool lists_channels(const RespArgs& args);
+void write_pubsub(RespWriter& out, const RespArgs& args, const ChannelView& view);
+// PUBSUB on a connection. It writes nothing if it returns a refusal.
 std::optional<Refusal> write_pubsub(RespWriter& out, const RespArgs& args, Handler& node,
                                     const Caller& caller, const pubsub::Broker& broker);
 

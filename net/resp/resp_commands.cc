@@ -19,7 +19,6 @@
 #include "engine/command_check.h"
 #include "net/resp/resp_data.h"
 #include "net/resp/resp_database.h"
-#include "net/resp/resp_json_format.h"
 #include "net/resp/resp_pops.h"
 #include "net/resp/resp_session.h"
 #include "net/resp/resp_sets.h"
@@ -244,13 +243,14 @@ Planned plan_keys_in(const RespArgs& args, Database database) {
   const std::string pattern(args[1]);
   RespPlan plan;
   plan.ask = ask_for_keys(from, end, 2'000'000'000);
-  plan.say = [pattern, database](RespWriter& out, TxnResult& txn) {
-    auto& result = std::get<DataResult>(txn.responses.at(0).result);
-    if (const auto* error = std::get_if<DataError>(&result.value)) return out.error(error->text);
-    GlobMatcher glob(pattern);
+  plan.pattern = std::make_shared<RespPattern>(RespPattern{pattern, database.prefix()});
+  plan.say = [filter = plan.pattern, database](RespWriter& out, TxnResult& txn) {
+    GlobMatcher glob = filter->matcher();
     std::vector<const std::string*> keys;
     for (const ResponseOp& page : txn.responses) {
-      const auto& some = std::get<std::vector<DataResult>>(std::get<DataResult>(page.result).value);
+      const auto& result = std::get<DataResult>(page.result);
+      if (const auto* error = std::get_if<DataError>(&result.value)) return out.error(error->text);
+      const auto& some = std::get<std::vector<DataResult>>(result.value);
       for (std::size_t i = 0; i + 1 < some.size(); i += 2) {
         const auto& key = std::get<std::string>(some[i].value);
         if (database.contains(key) && glob.matches(database.name_of(key))) keys.push_back(&key);
@@ -364,7 +364,6 @@ std::vector<RespCommand> all_commands() {
   for (RespCommand& command : all) {
     using enum BorrowedCommand::Kind;
     if (command.name == "copy") command.database_plan = plan_copy;
-    if (command.name == "json.get") command.database_plan = plan_json_get;
     if (command.name == "keys") command.database_plan = plan_keys_in;
     if (command.plan == plan_get) command.borrowed = {kGet};
     if (command.plan == plan_set) command.borrowed = {kPut};

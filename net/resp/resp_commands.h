@@ -8,6 +8,7 @@
 #include <cstdint>
 #include <expected>
 #include <functional>
+#include <memory>
 #include <optional>
 #include <span>
 #include <string>
@@ -30,11 +31,21 @@ struct RespPieces {
   std::move_only_function<std::optional<TxnRequest>(TxnResult& answer)> next;
 };
 
+// The pattern by which the reply of KEYS or a scan filters the listed names.
+struct RespPattern {
+  std::string text;
+  std::string prefix;       // that the stored names have in addition
+  bool is_checked = false;  // the engine has applied the step limit to the same names
+
+  GlobMatcher matcher() const { return GlobMatcher(text, !is_checked); }
+};
+
 struct RespPlan {
   TxnRequest ask;
   // From the answers of the branch that was taken.
   std::move_only_function<void(RespWriter&, TxnResult&)> say;
   std::optional<RespPieces> pieces = {};  // in place of `ask`, outside of a transaction
+  std::shared_ptr<RespPattern> pattern = {};  // shared with `say`
 
   // Appends an empty operation to the success branch.
   template <class Op>

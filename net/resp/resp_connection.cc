@@ -99,7 +99,8 @@ void RespSession::client(const RespArgs& args) {
   }
   if (is("list")) return describe(args, std::bind_front(&RespSession::list_clients, this));
   if (is("kill")) {
-    return multi_ ? reject("ERR client|kill is not allowed in a transaction") : kill_clients(args);
+    return in_multi() ? reject("ERR client|kill is not allowed in a transaction")
+                      : kill_clients(args);
   }
   reject("ERR CLIENT supports only SETNAME, GETNAME, SETINFO, ID, INFO, LIST and KILL");
 }
@@ -120,7 +121,7 @@ ClientInfo RespSession::client_info() const {
           .shard_channels = listener_ ? listener_->count(Subscription::kShardChannel) : 0,
           .output_bytes = output_bytes(),
           .total_bytes = account().usage().total(),
-          .queued = multi_ ? std::ssize(queued_) : -1,
+          .queued = in_multi() ? static_cast<std::int64_t>(transaction_.size()) : -1,
           .protocol = version_,
           .blocked = blocked_ != nullptr,
           .fails_over = fails_over_};

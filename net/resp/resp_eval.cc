@@ -3,6 +3,7 @@
 #include <utility>
 
 #include "datatypes/script_call.h"
+#include "net/resp/resp_channel_snapshot.h"
 #include "net/resp/resp_channels.h"
 #include "net/resp/resp_flush.h"
 #include "net/resp/resp_scripts.h"
@@ -33,16 +34,24 @@ void RespSession::eval(const RespArgs& args, bool by_digest, Kind kind) {
   call->read_only = kind == Kind::kRead;
   call->protocol = version_;
   call->database = database().number();
+  std::string subscriptions;
+  if (call->database && may_call_pubsub(*call)) {
+    subscriptions = ChannelSnapshot::encode(broker(), [this](ByteView channel) {
+      return !check_receive(context().handler, caller(token_), channel);
+    });
+    call->subscriptions = subscriptions;
+  }
   RespPlan plan = plan_script(*call, [this](ByteView channel, ByteView payload) {
     if (!check_publish(context().handler, caller(token_), channel))
       broker().publish(channel, payload);
   });
   if (auto error = place_script(plan)) return fail(args, *std::move(error));
-  if (!multi_) return run_plan(std::move(plan), kind);
+  if (!in_multi()) return run_plan(std::move(plan), kind);
   // A transaction counts each script once.
   RespArgs counted = args;
-  const bool is_new = !call->shared || spoilt_ || queued_scripts_.insert(call->shared.get()).second;
+  const bool is_new = !call->shared || transaction_.add_script(*call->shared);
   counted[1] = is_new ? call->source : ByteView(call->shared->digest);
+  transaction_.charge(subscriptions.size());
   queue(std::move(plan), kind, counted);
 }
 

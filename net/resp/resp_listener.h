@@ -25,8 +25,8 @@
 
 namespace capstan::net {
 
-inline constexpr std::size_t kRespChannelsMax = 10'000;  // of one connection
-inline constexpr std::size_t kRespChannelBytesMax = 1024 * 1024;
+inline constexpr std::size_t kRespChannelsMax = 250'000;  // of one connection
+inline constexpr std::size_t kRespChannelBytesMax = std::size_t{16} << 20;
 inline constexpr std::size_t kRespPatternsMax = 100;  // each may repeat every event
 
 class RespListener {

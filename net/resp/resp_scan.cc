@@ -58,34 +58,34 @@ Planned plan_scan(const RespArgs& args, char within, RespCursors& cursors, Datab
   TxnRequest txn;
   txn.in_order = true;
   txn.success.push_back({std::move(data)});
-  return RespPlan{std::move(txn), [=, &cursors](RespWriter& out, TxnResult& page) {
-                    auto& result = std::get<DataResult>(page.responses.at(0).result);
-                    if (const auto* problem = std::get_if<DataError>(&result.value)) {
-                      return out.error(problem->text);
-                    }
-                    auto found = listed(result);
-                    std::uint64_t next = 0;
-                    if (found.size() > most) {
-                      next = cursors.add(database.resume_at(std::move(found.back().first)));
-                      found.pop_back();
-                    }
-                    GlobMatcher glob(pattern);
-                    std::erase_if(found, [&](const auto& one) {
-                      return (wanted && !std::ranges::equal(*wanted, one.second, {}, lower_letter,
-                                                            lower_letter)) ||
-                             !database.contains(one.first) ||
-                             !glob.matches(database.name_of(one.first));
-                    });
-                    if (glob.exceeded()) return out.limit_error(GlobMatcher::limit_error());
-                    const bool values = within == 'h' || within == 'z';
-                    out.array(2);
-                    out.bulk(std::to_string(next));
-                    out.array(found.size() * (values ? 2 : 1));
-                    for (const auto& [name, value] : found) {
-                      out.bulk(database.name_of(name));
-                      if (values) out.bulk(value);
-                    }
-                  }};
+  const auto filter = std::make_shared<RespPattern>(RespPattern{pattern, database.prefix()});
+  auto say = [=, &cursors](RespWriter& out, TxnResult& page) {
+    auto& result = std::get<DataResult>(page.responses.at(0).result);
+    if (const auto* problem = std::get_if<DataError>(&result.value)) {
+      return out.error(problem->text);
+    }
+    auto found = listed(result);
+    std::uint64_t next = 0;
+    if (found.size() > most) {
+      next = cursors.add(database.resume_at(std::move(found.back().first)));
+      found.pop_back();
+    }
+    GlobMatcher glob = filter->matcher();
+    std::erase_if(found, [&](const auto& one) {
+      return (wanted && !std::ranges::equal(*wanted, one.second, {}, lower_letter, lower_letter)) ||
+             !database.contains(one.first) || !glob.matches(database.name_of(one.first));
+    });
+    if (glob.exceeded()) return out.limit_error(GlobMatcher::limit_error());
+    const bool values = within == 'h' || within == 'z';
+    out.array(2);
+    out.bulk(std::to_string(next));
+    out.array(found.size() * (values ? 2 : 1));
+    for (const auto& [name, value] : found) {
+      out.bulk(database.name_of(name));
+      if (values) out.bulk(value);
+    }
+  };
+  return RespPlan{.ask = std::move(txn), .say = std::move(say), .pattern = filter};
 }
 
 }  // namespace capstan::net

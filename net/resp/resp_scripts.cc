@@ -12,6 +12,7 @@
 #include "core/util/hex.h"
 #include "core/util/random.h"
 #include "net/io/uv_loop.h"
+#include "net/resp/resp_channel_snapshot.h"
 
 namespace capstan::net {
 
@@ -66,8 +67,8 @@ CachedScript ScriptCache::add(ByteView source) {
   constexpr std::size_t kEntryBytes = 256;
   std::string digest = sha1_hex(source);
   if (CachedScript known = find(digest)) return known;
-  auto script =
-      std::make_shared<const SharedScript>(SharedScript{std::move(digest), std::string(source)});
+  auto script = std::make_shared<const SharedScript>(
+      SharedScript{std::move(digest), std::string(source), names_pubsub(source)});
   scripts_.push_front(script);
   by_digest_.emplace(script->digest, scripts_.begin());
   for (bytes_ += kEntryBytes + source.size(); bytes_ > kBytesMax; scripts_.pop_back()) {

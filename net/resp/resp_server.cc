@@ -147,7 +147,7 @@ std::size_t RespSession::read(ByteView bytes) {
     if (found == RespRequest::Found::kTooLarge && !deaf_) {
       held_up_ = must_wait(nullptr);
       if (held_up_) break;
-      spoilt_ = multi_;
+      transaction_.abort();
       say_error(requests_[count].error());
       at += requests_[count].size();
       discard_ = requests_[count].discard();
@@ -168,7 +168,7 @@ std::size_t RespSession::run_some(std::span<const RespRequest> requests) {
     return 0;
   }
   last_command_ = command;
-  const bool may_batch = command != nullptr && command->borrowed && !multi_ && !listener_ &&
+  const bool may_batch = command != nullptr && command->borrowed && !in_multi() && !listener_ &&
                          database_error() == nullptr && !wants_key_misses(broker());
   if (may_batch) {
     Batch batch(*this, *command, requests);
@@ -188,6 +188,13 @@ std::size_t RespSession::run_some(std::span<const RespRequest> requests) {
 }
 
 bool RespSession::may_start(const RespCommand* command, const RespArgs& args) {
+  // Celery subscribes to the result of each task, and reads only when it needs one. A subscription
+  // that waited for the client to take its output would miss the message.
+  if (command != nullptr && (command->flags & RespCommand::kSubscribed) != 0 &&
+      command->name.ends_with("subscribe") && command->fits(args.size()) && !in_multi() &&
+      asked_ == 0 && !blocked_ && !round_.is_open() && !is_far_behind()) {
+    return !account().closed();
+  }
   if (must_wait(command) || yields_to_waiters(command, args)) return false;
   const bool is_probe = args.size() == 1 && is_word(args[0], "ping");
   return is_probe ? account().admit_probe() : account().admit_request();
@@ -197,10 +204,11 @@ bool RespSession::may_start(const RespCommand* command, const RespArgs& args) {
 RespRequest::Found RespSession::read_ahead(ByteView bytes, std::size_t& count) {
   std::array<ByteView, Memtable::kExpectedMax> keys;
   std::size_t named = 0;
+  const std::size_t total_max = command_bytes_max();
   RespRequest::Found found = RespRequest::Found::kRequest;
   for (count = 0; count < keys.size(); ++count) {
     if (count == requests_.size()) requests_.emplace_back();
-    found = requests_[count].read(bytes, context().options.request_bytes_max);
+    found = requests_[count].read(bytes, context().options.request_bytes_max, total_max);
     if (found != RespRequest::Found::kRequest) break;
     bytes.remove_prefix(requests_[count].size());
     if (requests_[count].args().size() > 1) keys[named++] = requests_[count].args()[1];
@@ -231,8 +239,8 @@ bool RespSession::yields_to_waiters(const RespCommand* command, const RespArgs& 
   const std::string_view name = command->name;
   std::vector<ByteView> keys;
   if (name == "exec") {
-    for (const Compare& watched : watched_) keys.push_back(watched.range.key);
-  } else if (!multi_ && command->first_key > 0 && !is_blocking(*command) &&
+    for (const Compare& watched : transaction_.watched()) keys.push_back(watched.range.key);
+  } else if (!in_multi() && command->first_key > 0 && !is_blocking(*command) &&
              !name.contains("push") && name != "zadd") {
     const auto count = static_cast<int>(args.size());
     const int last = command->last_key < 0 ? count + command->last_key : command->last_key;
@@ -240,7 +248,7 @@ bool RespSession::yields_to_waiters(const RespCommand* command, const RespArgs& 
          i += std::max(command->key_step, 1)) {
       keys.push_back(args[static_cast<std::size_t>(i)]);
     }
-  } else if (!multi_ && name == "rpoplpush") {
+  } else if (!in_multi() && name == "rpoplpush") {
     keys.push_back(args[1]);
   }
   const auto wake_up = [weak = weak_from_this()] {
@@ -285,10 +293,9 @@ void RespSession::finish(Slot& slot, std::size_t from) {
 
 void RespSession::update_account() {
   set_needs_reply(!pipe_.empty() && !pipe_.front().ready);
-  account().set(MemoryUse::kState,
-                transaction_memory_ + std::min(queued_bytes_, context().options.request_bytes_max) +
-                    name_.size() + library_.size() + library_version_.size() +
-                    (listener_ ? listener_->memory_bytes() : 0));
+  account().set(MemoryUse::kState, transaction_.memory_bytes() + name_.size() + library_.size() +
+                                       library_version_.size() +
+                                       (listener_ ? listener_->memory_bytes() : 0));
 }
 
 void RespSession::ask(Kind kind, RequestBody body, Say say, Next next) {

@@ -151,7 +151,7 @@ void RespSession::run(const RespCommand* found, const RespArgs& args) {
     if (const char* error = database_error()) return reject(error);
   }
   if (found->plan != nullptr) return run_with_plan(*found, args);
-  if (multi_ && (found->flags & RespCommand::kInMulti) == 0) {
+  if (in_multi() && (found->flags & RespCommand::kInMulti) == 0) {
     return reject("ERR " + std::string(args[0]) + " is not allowed in a transaction");
   }
   CAPSTAN_ASSERT(found->handler != nullptr);
@@ -180,7 +180,7 @@ std::optional<std::string> RespSession::place_script(RespPlan& plan) const {
 }
 
 void RespSession::run_with_plan(const RespCommand& command, const RespArgs& args) {
-  if (!multi_ && is_blocking(command)) {
+  if (!in_multi() && is_blocking(command)) {
     auto pop = parse_pop(args);
     if (!pop) return say_error(std::move(pop.error()));
     if (pop->waits) return block(*std::move(pop));
@@ -189,9 +189,8 @@ void RespSession::run_with_plan(const RespCommand& command, const RespArgs& args
   if (plan) {
     const bool standalone = command.kind != Kind::kRead || !wants_key_misses(broker());
     if (!standalone) report_key_misses(*plan, [this](ByteView key) { publish_key_miss(key); });
-    if (!multi_) return run_plan(std::move(*plan), command.kind, standalone);
-    if (standalone) ++queued_standalone_;
-    return queue(*std::move(plan), command.kind, args);
+    if (!in_multi()) return run_plan(std::move(*plan), command.kind, standalone);
+    return queue(*std::move(plan), command.kind, args, standalone);
   }
   // As in Redis, an unknown subcommand or one with the wrong arity aborts a transaction. Any other
   // bad argument fails only its own command, when the transaction runs.
@@ -201,7 +200,7 @@ void RespSession::run_with_plan(const RespCommand& command, const RespArgs& args
 
 void RespSession::run_local(const RespArgs& args,
                             std::move_only_function<void(RespWriter&)> reply) {
-  multi_ ? queue(local_plan(std::move(reply)), Kind::kRead, args) : say(std::move(reply));
+  in_multi() ? queue(local_plan(std::move(reply)), Kind::kRead, args) : say(std::move(reply));
 }
 
 std::expected<RespPlan, std::string> RespSession::plan_of(const RespCommand& command,
@@ -231,104 +230,55 @@ void RespSession::run_plan(RespPlan&& plan, Kind kind, bool standalone) {
 
 // ---- Transactions -------------------------------------------------------------------------------
 
-void RespSession::queue(RespPlan plan, Kind kind, const RespArgs& args) {
-  // Published messages are no part of the request, so they have the limit to themselves.
-  const bool publishes = (last_command_->flags & RespCommand::kPublishes) != 0;
-  for (const ByteView arg : args) (publishes ? queued_message_bytes_ : queued_bytes_) += arg.size();
-  if (queued_.size() == kTxnOpsMaxInOrder ||
-      std::max(queued_bytes_, queued_message_bytes_) > context().options.request_bytes_max) {
-    spoilt_ = true;
-    queued_.clear();
-    return say_error("ERR the transaction is too large: at most " +
-                     std::to_string(kTxnOpsMaxInOrder) + " commands and " +
-                     std::to_string(context().options.request_bytes_max) + " bytes");
-  }
-  if (publishes) transaction_memory_ += args[1].size() + args[2].size();
-  queued_writes_ |= kind == Kind::kWrite;
-  transaction_memory_ += sizeof(RespPlan) + structure_bytes(plan.ask);
-  queued_.push_back(std::move(plan));
+void RespSession::queue(RespPlan plan, Kind kind, const RespArgs& args, bool standalone) {
+  const RespTransaction::Traits traits{
+      .writes = kind == Kind::kWrite,
+      .publishes = (last_command_->flags & RespCommand::kPublishes) != 0,
+      .standalone = standalone};
+  if (auto error = transaction_.add(std::move(plan), args, traits)) return say_error(*error);
   say([](RespWriter& out) { out.simple("QUEUED"); });
 }
 
-// All in one revision, or nothing; each command as a transaction within, where it is more than one
-// operation.
 void RespSession::exec(const RespArgs&) {
-  if (!multi_) return say_error("ERR EXEC without MULTI");
-  std::vector<RespPlan> plans = std::move(queued_);
-  TxnRequest all;
-  all.in_order = true;
-  all.compare = std::move(watched_);
-  const bool spoilt = spoilt_, unguarded = failed_watches_ > 0;
-  const bool standalone = queued_standalone_ == plans.size();
-  const bool selects = queued_database_.has_value();
-  std::unique_ptr<TransactionStatus> status = std::move(queued_status_);
-  end_multi();
-  if (spoilt) return say_error("EXECABORT Transaction discarded because of previous errors.");
-  if (unguarded) {
-    return say_error(
-        "EXECABORT refused: an earlier WATCH failed, so the transaction was discarded. Not "
-        "applied");
-  }
-  if (plans.empty() && all.compare.empty()) return say([](RespWriter& out) { out.array(0); });
-  std::vector<bool> nested;
-  // A lone KEYS may span replication groups, but only as one range.
-  const bool splits_listings = plans.size() > 1 && database().number();
-  for (RespPlan& plan : plans) {
-    if (splits_listings) skip_other_databases(plan);
-    plan.ask.in_order = true;
-    nested.push_back(!plan.ask.compare.empty() || plan.ask.success.size() != 1);
-    all.success.push_back(nested.back() ? RequestOp{std::move(plan.ask)}
-                                        : std::move(plan.ask.success.front()));
-  }
+  if (!in_multi()) return say_error("ERR EXEC without MULTI");
+  auto joined = std::exchange(transaction_, {}).join(context().handler.cluster_version());
+  if (!joined) return say_error(std::move(joined.error()));
+  TxnRequest& all = joined->request;
   const bool watches = !all.compare.empty();
-  Say write = [plans = std::move(plans), nested](RespWriter& out, Reply& reply) mutable {
-    auto& txn = std::get<TxnResult>(reply.body);
-    if (!txn.succeeded) return out.null_array();
-    out.array(plans.size());
-    for (std::size_t i = 0; i < plans.size(); ++i) {
-      ResponseOp& response = txn.responses.at(i);
-      if (!nested[i]) {
-        TxnResult one{true, {}};
-        one.responses.push_back(std::exchange(response, {}));
-        response.result = std::move(one);
-      }
-      plans[i].say(out, std::get<TxnResult>(response.result));
-    }
-  };
-  Steps steps{std::move(write), nullptr, watches};
-  Kind kind = queued_writes_ ? Kind::kWrite : Kind::kRead;
-  if (selects || status) kind = Kind::kSession;  // later commands must wait
-  if (status) {
-    status->add_probes(all, [this](const std::string& key) {
+  if (all.success.empty() && !watches) return say([](RespWriter& out) { out.array(0); });
+  Steps steps{std::move(joined->say), nullptr, watches};
+  if (joined->status) {
+    joined->status->add_probes(all, [this](const std::string& key) {
       return is_permitted(RangeRequest{.range = {key, ""}});
     });
-    steps.next = [status = std::move(status)](Reply& reply) { return status->next(reply); };
+    steps.next = [status = std::move(joined->status)](Reply& reply) { return status->next(reply); };
   }
-  ask(kind, std::move(all), std::move(steps), standalone);
+  ask(joined->kind, std::move(all), std::move(steps), joined->standalone);
 }
 
 void RespSession::multi(const RespArgs&) {
-  if (multi_) return say_error("ERR MULTI calls can not be nested");
-  multi_ = true;
-  queued_writes_ = false;
+  if (in_multi()) return say_error("ERR MULTI calls can not be nested");
+  transaction_.open({.commands = ordered_ops_max(context().handler.cluster_version()),
+                     .request_bytes = command_bytes_max(),
+                     .message_bytes = context().options.request_bytes_max});
   say_ok();
 }
 
 void RespSession::discard(const RespArgs&) {
-  if (!multi_) return say_error("ERR DISCARD without MULTI");
-  end_multi();
+  if (!in_multi()) return say_error("ERR DISCARD without MULTI");
+  transaction_ = {};
   say_ok();
 }
 
 void RespSession::unwatch(const RespArgs& args) {
-  if (!multi_) end_multi();
+  if (!in_multi()) transaction_ = {};
   run_local(args, [](RespWriter& out) { out.simple("OK"); });
 }
 
 void RespSession::watch(const RespArgs& args) {
-  if (multi_) return say_error("ERR WATCH inside MULTI is not allowed");
-  ++failed_watches_;  // until it has succeeded
-  if (watched_.size() + args.size() > kTxnOpsMaxInOrder) {
+  if (in_multi()) return say_error("ERR WATCH inside MULTI is not allowed");
+  transaction_.begin_watch();
+  if (transaction_.watched().size() + args.size() > kTxnOpsMaxInOrder) {
     return say_error("ERR too many watched keys for one transaction");
   }
   TxnRequest all;
@@ -343,11 +293,10 @@ void RespSession::watch(const RespArgs& args) {
   }
   Say write = [this, keys = std::move(keys)](RespWriter& out, Reply& reply) {
     if (reply.mode == Mode::kAp) return out.error(kWatchNeedsCp);
-    --failed_watches_;
+    std::vector<Compare> compares;
     const auto& txn = std::get<TxnResult>(reply.body);
     for (std::size_t i = 0; i < keys.size(); ++i) {
-      transaction_memory_ += sizeof(Compare) + keys[i].size();
-      Compare& unchanged = watched_.emplace_back();
+      Compare& unchanged = compares.emplace_back();
       unchanged.range.key = keys[i];
       if (uses_version_1()) {
         const auto& kvs = std::get<RangeResult>(txn.responses.at(i).result).kvs;
@@ -359,6 +308,7 @@ void RespSession::watch(const RespArgs& args) {
         unchanged.number = static_cast<std::int64_t>(reply.header.revision.value) + 1;
       }
     }
+    transaction_.finish_watch(std::move(compares));
     out.simple("OK");
   };
   ask(Kind::kSession, std::move(all), Steps{.say = std::move(write), .next = {}, .watches = true});
@@ -386,7 +336,7 @@ void RespSession::select(const RespArgs& args) {
     return reject(number.error() + ": Capstan supports only databases 0 to 15");
   }
   if (!number) return fail(args, number.error());
-  if (multi_) queued_database_ = *number;
+  if (in_multi()) transaction_.select(*number);
   run_local(args, [this, number = *number](RespWriter& out) {
     database_ = number;
     select_failed_ = false;
@@ -400,7 +350,7 @@ void RespSession::quit(const RespArgs&) {
 }
 
 void RespSession::reset(const RespArgs&) {
-  end_multi();
+  transaction_ = {};
   listener_.reset();
   token_.clear();
   name_.clear();
@@ -420,16 +370,20 @@ void RespSession::log_in(const RespArgs& args) {
 
 void RespSession::describe(const RespArgs& args,
                            std::function<void(RespWriter&, const RespArgs&)> write) {
-  if (!multi_) return say([&](RespWriter& out) { write(out, args); });
+  if (!in_multi()) return say([&](RespWriter& out) { write(out, args); });
   // As in Redis, an unknown subcommand or a missing permission aborts the transaction.
   std::string trial;
   RespWriter trial_out(trial, version_);
   write(trial_out, args);
   if (trial.starts_with('-')) return reject(trial.substr(1, trial.size() - 3));
-  queued_bytes_ += trial.size();  // no request budget covers this reply
-  run_local(args,
-            [own = std::vector<std::string>(args.begin(), args.end()),
-             write = std::move(write)](RespWriter& out) { write(out, {own.begin(), own.end()}); });
+  transaction_.charge(trial.size());  // no request budget covers this reply
+  run_local(args, [own = std::vector<std::string>(args.begin(), args.end()),
+                   write = std::move(write), trial = std::move(trial)](RespWriter& out) {
+    std::string reply;
+    RespWriter current(reply, out.version());
+    write(current, {own.begin(), own.end()});
+    out.raw(current.over_limit() ? trial : reply);  // the other commands have been applied
+  });
 }
 
 void RespSession::flush(const RespArgs& args, bool all_databases) {
@@ -442,7 +396,7 @@ void RespSession::flush(const RespArgs& args, bool all_databases) {
 void RespSession::scan(const RespArgs& args, char type) {
   Planned plan = plan_scan(args, type, context().resp_cursors, database());
   if (!plan) return fail(args, std::move(plan.error()));
-  multi_ ? queue(*std::move(plan), Kind::kRead, args) : run_plan(*std::move(plan), Kind::kRead);
+  in_multi() ? queue(*std::move(plan), Kind::kRead, args) : run_plan(*std::move(plan), Kind::kRead);
 }
 
 // In CP mode, only an acknowledged write or a leader shows that other nodes have the writes.
@@ -460,19 +414,17 @@ TransactionStatus* RespSession::transaction_status() {
     refuse(*std::move(refusal));
     return nullptr;
   }
-  // The plans of a failed transaction never run, so its entries need not accumulate.
-  if (!queued_status_ || spoilt_) queued_status_ = std::make_unique<TransactionStatus>();
-  return queued_status_.get();
+  return &transaction_.status();
 }
 
 void RespSession::dbsize(const RespArgs& args) {
-  if (!multi_) {
+  if (!in_multi()) {
     ask(Kind::kRead, StatusRequest{.needs_login = true},
         [database = database()](RespWriter& out, Reply& reply) {
           out.number(static_cast<std::int64_t>(database.size(*status_in(reply.body)).keys));
         });
   } else if (TransactionStatus* status = transaction_status()) {
-    queue(status->plan_size(queued_.size(), database()), Kind::kRead, args);
+    queue(status->plan_size(transaction_.size(), database()), Kind::kRead, args);
   }
 }
 
@@ -481,12 +433,12 @@ void RespSession::info(const RespArgs& args) {
                          RespWriter& out, const StatusResult& status) {
     say_info(out, sections, status, context());
   };
-  if (!multi_) {
+  if (!in_multi()) {
     ask(Kind::kRead, StatusRequest{.needs_login = true},
         [write](RespWriter& out, Reply& reply) { write(out, *status_in(reply.body)); });
   } else if (TransactionStatus* status = transaction_status()) {
     constexpr std::size_t kInfoBytes = 1024;  // no request budget covers this reply
-    queued_bytes_ += kInfoBytes;
+    transaction_.charge(kInfoBytes);
     queue(status->plan_info(write), Kind::kRead, args);
   }
 }

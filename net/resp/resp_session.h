@@ -11,7 +11,6 @@
 #include <functional>
 #include <memory>
 #include <optional>
-#include <set>
 #include <span>
 #include <string>
 #include <utility>
@@ -27,7 +26,7 @@
 #include "net/resp/resp_listener.h"
 #include "net/resp/resp_read_round.h"
 #include "net/resp/resp_text.h"
-#include "net/resp/resp_transaction_status.h"
+#include "net/resp/resp_transaction.h"
 #include "net/resp/resp_waits.h"
 #include "net/service/session.h"
 
@@ -108,8 +107,15 @@ class RespSession final : public Session,
   void run(const RespCommand* command, const RespArgs& args);
   void run_plan(RespPlan&& plan, Kind kind, bool standalone = false);
   bool uses_version_1() const { return context().handler.cluster_version() < ClusterVersion::k2; }
+  bool in_multi() const { return transaction_.is_open(); }
+  // The size limit of a command or a transaction.
+  std::size_t command_bytes_max() const {
+    const InputLimits limits{.request_bytes = context().options.request_bytes_max,
+                             .bulk_bytes = context().options.bulk_bytes_max};
+    return limits.ordered_bytes(context().handler.cluster_version());
+  }
   // That of the next command. In a transaction, it follows the queued SELECT commands.
-  std::size_t selected() const { return queued_database_.value_or(database_); }
+  std::size_t selected() const { return transaction_.database().value_or(database_); }
   Database database() const {
     const bool has_databases = context().handler.cluster_version() >= ClusterVersion::k4;
     return has_databases ? Database(selected()) : Database();
@@ -119,7 +125,7 @@ class RespSession final : public Session,
   std::optional<std::string> place_script(RespPlan& plan) const;
   std::expected<RespPlan, std::string> plan_of(const RespCommand& command,
                                                const RespArgs& args) const;
-  void queue(RespPlan plan, Kind kind, const RespArgs& args);
+  void queue(RespPlan plan, Kind kind, const RespArgs& args, bool standalone = false);
   void run_with_plan(const RespCommand& command, const RespArgs& args);
   // Answers a command that needs no data, or queues its reply in a transaction.
   void run_local(const RespArgs& args, std::move_only_function<void(RespWriter&)> reply);
@@ -130,7 +136,7 @@ class RespSession final : public Session,
   }
   // Replies with an error, and makes an open transaction fail.
   void reject(std::string text) {
-    spoilt_ = multi_;
+    transaction_.abort();
     say_error(std::move(text));
   }
   void refuse(Refusal refusal);
@@ -208,6 +214,10 @@ class RespSession final : public Session,
   void question(std::expected<RespQuestion, std::string> asked);
   void listen(const RespArgs& args, bool begins);
   bool hear();
+  // Whether the unsent output has reached the limit of a subscriber.
+  bool is_far_behind() const;
+  // The last slot if it is ready and has room for more output, or else a new one.
+  Slot& slot_to_append();
   void auth(std::string user, std::string password, Say then);
   void hello(const RespArgs& args);
   void watch(const RespArgs& args);
@@ -233,17 +243,6 @@ class RespSession final : public Session,
   TransactionStatus* transaction_status();
   // Runs a command that changes nothing and needs no request.
   void describe(const RespArgs& args, std::function<void(RespWriter&, const RespArgs&)> write);
-  void end_multi() {
-    queued_database_.reset();
-    queued_status_.reset();
-    multi_ = spoilt_ = false;
-    failed_watches_ = 0;
-    queued_ = std::vector<RespPlan>();
-    queued_bytes_ = queued_message_bytes_ = queued_standalone_ = transaction_memory_ = 0;
-    watched_.clear();
-    watched_.shrink_to_fit();
-    queued_scripts_.clear();
-  }
 
   const std::int64_t id_;
   std::string address_, user_;
@@ -277,20 +276,10 @@ class RespSession final : public Session,
   int in_log_at_ = INT_MAX;  // so many nodes are known to have all that it wrote in CP mode
   Epoch epoch_;              // of CAPSTAN EPOCH
   Consistency consistency_;  // of CAPSTAN CONSISTENCY
-  bool multi_ = false, spoilt_ = false;
-  int failed_watches_ = 0;       // since the last EXEC, DISCARD or UNWATCH
   bool select_failed_ = false;   // the client may believe that it is in another database
   std::size_t database_ = 0;
-  std::optional<std::size_t> queued_database_;  // takes effect if EXEC succeeds
-  std::unique_ptr<TransactionStatus> queued_status_;
-  bool queued_writes_ = false;
-  std::vector<RespPlan> queued_;
-  std::size_t queued_bytes_ = 0, queued_message_bytes_ = 0;
-  std::set<const SharedScript*> queued_scripts_;  // that queued_bytes_ includes
-  std::size_t queued_standalone_ = 0;   // see Slot::standalone
-  std::size_t transaction_memory_ = 0;  // of queued_ and watched_
+  RespTransaction transaction_;
   bool input_ended_ = false;
-  std::vector<Compare> watched_;
   std::unique_ptr<BlockedPop> blocked_;
   std::uint64_t blocked_slot_ = 0;
   Deliveries deliveries_{context()};

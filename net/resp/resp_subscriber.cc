@@ -68,6 +68,17 @@ void RespSession::publish_key_miss(ByteView key) {
   stays ? broker().deliver(kKeyMissChannel, key) : broker().publish(kKeyMissChannel, key);
 }
 
+bool RespSession::is_far_behind() const {
+  return output_bytes() + pipe_.size() * sizeof(Slot) >
+         context().options.memory_bytes_max / kSubscriberMemoryShare;
+}
+
+RespSession::Slot& RespSession::slot_to_append() {
+  const bool joins =
+      !pipe_.empty() && pipe_.back().ready && pipe_.back().said.size() < kJoinedBytes;
+  return joins ? pipe_.back() : pipe_.emplace_back();
+}
+
 // SUBSCRIBE and UNSUBSCRIBE, also with P or S.
 void RespSession::listen(const RespArgs& args, bool begins) {
   if (begins) {
@@ -87,18 +98,22 @@ void RespSession::listen(const RespArgs& args, bool begins) {
     });
   }
   RespListener& listener = *listener_;
-  say([&](RespWriter& out) {
-    if (!begins) return listener.unsubscribe(args, out);
-    if (const auto error = listener.subscribe(args, out)) out.error(*error);
-  });
+  Slot& slot = slot_to_append();
+  const std::size_t from = slot.said.size();
+  RespWriter out(slot.said, version_);
+  if (!begins) {
+    listener.unsubscribe(args, out);
+  } else if (const auto error = listener.subscribe(args, out)) {
+    out.error(*error);
+  }
+  finish(slot, from);
+  if (is_far_behind()) account().close();
   if (listener.empty()) listener_.reset();
 }
 
 void RespSession::on_message(const pubsub::Topic& topic, ByteView channel, ByteView payload) {
   if (!listener_ || deaf_ || input_ended_ || account().closed()) return;
-  if (output_bytes() > context().options.memory_bytes_max / kSubscriberMemoryShare) {
-    return account().close();
-  }
+  if (is_far_behind()) return account().close();
   const bool is_miss = channel == kKeyMissChannel;
   if (is_miss && topic.kind == pubsub::Topic::Kind::kPattern) return;
   // A role can lose its permission after the subscription.
@@ -108,9 +123,7 @@ void RespSession::on_message(const pubsub::Topic& topic, ByteView channel, ByteV
     deaf_ = true;
     return say_error(error_of(refused(*std::move(refusal))));
   }
-  const bool joins =
-      !pipe_.empty() && pipe_.back().ready && pipe_.back().said.size() < kJoinedBytes;
-  Slot& slot = joins ? pipe_.back() : pipe_.emplace_back();
+  Slot& slot = slot_to_append();
   const std::size_t from = slot.said.size();
   RespWriter out(slot.said, version_);
   is_miss ? listener_->notify(key, "keymiss", notify_mask(), out)

@@ -127,14 +127,15 @@ std::optional<std::size_t> RespDiscard::consume(ByteView bytes) {
   return at;
 }
 
-RespRequest::Found RespRequest::read(ByteView bytes, std::size_t bytes_max) {
+RespRequest::Found RespRequest::read(ByteView bytes, std::size_t bytes_max, std::size_t total_max) {
   args_.clear();
   size_ = 0;
   if (bytes.empty()) return Found::kNothing;
-  return bytes[0] == '*' ? read_array(bytes, bytes_max) : read_line(bytes);
+  return bytes[0] == '*' ? read_array(bytes, bytes_max, total_max) : read_line(bytes);
 }
 
-RespRequest::Found RespRequest::read_array(ByteView bytes, std::size_t bytes_max) {
+RespRequest::Found RespRequest::read_array(ByteView bytes, std::size_t bytes_max,
+                                           std::size_t total_max) {
   std::size_t at = 0;
   std::int64_t count = 0;
   const Number counted = read_number(bytes, at, count);
@@ -159,9 +160,9 @@ RespRequest::Found RespRequest::read_array(ByteView bytes, std::size_t bytes_max
                                        : too_large(std::move(why), header, count - i);
     }
     const auto length = static_cast<std::size_t>(size);
-    if (at + length > 2 * bytes_max) {
+    if (at + length > 2 * total_max) {
       return too_large(
-          "the request is too large; the limit is " + std::to_string(bytes_max) + " bytes", header,
+          "the request is too large; the limit is " + std::to_string(total_max) + " bytes", header,
           count - i);
     }
     if (bytes.size() - at < length + 2) return Found::kNothing;
@@ -255,106 +256,6 @@ void RespWriter::push(std::size_t count) {
 void RespWriter::map(std::size_t count) {
   if (version_ == 3) return head('%', static_cast<std::int64_t>(count));
   array(2 * count);
-}
-
-// ---- Patterns -----------------------------------------------------------------------------------
-
-namespace {
-
-// Whether the set that begins at pattern[at] == '[' has `c`; moves behind it.
-bool in_set(ByteView pattern, std::size_t& at, char c) {
-  ++at;
-  const bool not_in = at < pattern.size() && pattern[at] == '^';
-  if (not_in) ++at;
-  bool found = false;
-  const auto one = [&] {
-    if (pattern[at] == '\\' && at + 1 < pattern.size()) ++at;
-    return pattern[at++];
-  };
-  while (at < pattern.size() && pattern[at] != ']') {
-    char from = one(), to = from;
-    if (at + 1 < pattern.size() && pattern[at] == '-' && pattern[at + 1] != ']') {
-      ++at;
-      to = one();
-    }
-    if (from > to) std::swap(from, to);
-    found |= from <= c && c <= to;
-  }
-  if (at < pattern.size()) ++at;
-  return found != not_in;
-}
-
-// The last * takes one byte more each time what follows it does not fit; earlier ones need not be
-// tried again.
-bool match_in_steps(ByteView pattern, ByteView text, std::int64_t& steps_left) {
-  std::size_t p = 0, t = 0;
-  std::size_t star = ByteView::npos, star_text = 0;
-  while (t < text.size()) {
-    if (--steps_left < 0) return false;
-    bool fits = false;
-    if (p < pattern.size()) {
-      if (pattern[p] == '*') {
-        star = ++p;
-        star_text = t;
-        continue;
-      }
-      std::size_t after = p + 1;
-      if (pattern[p] == '?') {
-        fits = true;
-      } else if (pattern[p] == '[') {
-        after = p;
-        fits = in_set(pattern, after, text[t]);
-        steps_left -= static_cast<std::int64_t>(after - p);
-      } else {
-        const bool escaped = pattern[p] == '\\' && after < pattern.size();
-        fits = pattern[escaped ? after++ : p] == text[t];
-      }
-      if (fits) p = after;
-    }
-    if (fits) {
-      ++t;
-    } else if (star != ByteView::npos) {
-      p = star;
-      t = ++star_text;
-    } else {
-      return false;
-    }
-  }
-  while (p < pattern.size() && pattern[p] == '*' && --steps_left >= 0) ++p;
-  return p == pattern.size() && steps_left >= 0;
-}
-
-}  // namespace
-
-bool matches_glob(ByteView pattern, ByteView text) {
-  std::int64_t unlimited = INT64_MAX;
-  return match_in_steps(pattern, text, unlimited);
-}
-
-GlobMatcher::GlobMatcher(std::string pattern)
-    : pattern_(std::move(pattern)),
-      steps_left_(static_cast<std::int64_t>(kStepsPerByte * pattern_.size())) {}
-
-bool GlobMatcher::matches(ByteView text) {
-  if (exceeded()) return false;
-  constexpr std::size_t kShortText = 32;
-  steps_left_ += static_cast<std::int64_t>(kStepsPerByte * std::max(text.size(), kShortText));
-  return match_in_steps(pattern_, text, steps_left_);
-}
-
-std::string GlobMatcher::limit_error() {
-  return "ERR refused: the pattern exceeds the limit of " + std::to_string(kStepsPerByte) +
-         " matching steps for each byte of the keys. Use a shorter pattern";
-}
-
-std::string glob_prefix(ByteView pattern) {
-  std::string prefix;
-  for (std::size_t at = 0; at < pattern.size(); ++at) {
-    if (ByteView("*?[").find(pattern[at]) != ByteView::npos) break;
-    if (pattern[at] == '\\' && at + 1 < pattern.size()) ++at;
-    prefix += pattern[at];
-  }
-  return prefix;
 }
 
 }  // namespace capstan::net

@@ -13,6 +13,7 @@
 
 #include "core/util/limits.h"
 #include "core/util/types.h"
+#include "datatypes/glob.h"
 
 namespace capstan::net {
 
@@ -40,8 +41,11 @@ class RespRequest {
   enum class Found { kNothing, kRequest, kTooLarge, kError };
   // Views into `bytes`, but for what a person typed; valid until the next call. A request without
   // arguments asks nothing and gets no answer.
+  //   bytes_max  of one argument
+  //   total_max  of all arguments; their encoding may take as much again
   //   cost  a look at each argument's length, repeated until the last byte is there
-  Found read(ByteView bytes, std::size_t bytes_max = kRequestBytesMax);
+  Found read(ByteView bytes, std::size_t bytes_max = kRequestBytesMax,
+             std::size_t total_max = kRequestBytesMax);
 
   const std::vector<ByteView>& args() const { return args_; }
   std::size_t size() const { return size_; }           // bytes it takes in the stream
@@ -53,7 +57,7 @@ class RespRequest {
   }
 
  private:
-  Found read_array(ByteView bytes, std::size_t bytes_max);
+  Found read_array(ByteView bytes, std::size_t bytes_max, std::size_t total_max);
   Found read_line(ByteView bytes);
   Found fail(std::string why);
   Found too_large(std::string why, std::size_t used, std::int64_t args_left);
@@ -97,26 +101,5 @@ class RespWriter {
   const int version_;
   bool over_limit_ = false;
 };
-
-// Redis's patterns: * ? [a-c] [^a] and \ before what is meant as it stands.
-//   cost  |text| x |pattern| at worst
-bool matches_glob(ByteView pattern, ByteView text);
-// Matches one pattern against many texts in time linear in their total length.
-class GlobMatcher {
- public:
-  static constexpr std::size_t kStepsPerByte = 64;
-
-  explicit GlobMatcher(std::string pattern);
-  // Returns false from the call that exceeds the limit on.
-  bool matches(ByteView text);
-  bool exceeded() const { return steps_left_ < 0; }
-  static std::string limit_error();
-
- private:
-  std::string pattern_;
-  std::int64_t steps_left_;
-};
-// What every match begins with.
-std::string glob_prefix(ByteView pattern);
 
 }  // namespace capstan::net

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <variant>
 
+#include "core/util/sliced_task.h"
 #include "net/resp/resp_channels.h"
 #include "net/resp/resp_scan.h"
 #include "net/resp/resp_sets.h"
@@ -83,6 +84,7 @@ void RedisCalls::dispatch(const RespArgs& args, RespWriter& out) {
   if (name == "select" && args[1] == "0") return out.simple("OK");
   if (name == "dbsize" && host_.version_4()) return count_keys(out);
   if (name == "info" && host_.version_4()) return out.bulk(constant_info(args));
+  if (name == "pubsub" && host_.version_4()) return describe_channels(args, out);
   if (name != "time") return out.error(kNotAllowed);
   out.array(2);
   out.bulk(std::to_string(host_.now() / kSecond));
@@ -122,6 +124,21 @@ void RedisCalls::count_keys(RespWriter& out) {
   dispatch({"keys", "*"}, listing);
   if (keys.starts_with('*')) keys.front() = ':';
   out.raw(ByteView(keys).substr(0, keys.find('\n') + 1));
+}
+
+void RedisCalls::describe_channels(const RespArgs& args, RespWriter& out) {
+  if (!channels_) channels_ = ChannelSnapshot::decode(subscriptions_);
+  if (!channels_) {
+    return out.limit_error(
+        "ERR refused: PUBSUB in a script requires a Redis connection, 'PUBSUB' as a quoted string "
+        "or in ARGV, and at most 1 MiB of channel names");
+  }
+  if (lists_channels(args)) {
+    constexpr std::size_t kCostPerByte = 16;
+    if (!host_.budget().read(kCostPerByte * subscriptions_.size())) return;
+    SlicedTask::count_work(subscriptions_.size() / kElementCost);
+  }
+  write_pubsub(out, args, *channels_);
 }
 
 // The number of receivers differs between members, so the script gets 0.

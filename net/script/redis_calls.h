@@ -12,6 +12,7 @@
 
 #include "core/util/random.h"
 #include "engine/script_host.h"
+#include "net/resp/resp_channel_snapshot.h"
 #include "net/resp/resp_database.h"
 #include "net/service/resp_cursors.h"
 
@@ -20,7 +21,11 @@ namespace capstan::net::script {
 class RedisCalls {
  public:
   RedisCalls(const ScriptCall& call, ScriptHost& host)
-      : host_(host), seeds_(~call.seed), cursors_(call.seed >> 12), database_(call.database) {}
+      : host_(host),
+        seeds_(~call.seed),
+        cursors_(call.seed >> 12),
+        database_(call.database),
+        subscriptions_(call.subscriptions) {}
 
   // Returns the reply in RESP. It is valid until the next call, and meaningless if aborted().
   ByteView run(const RespArgs& args);
@@ -38,12 +43,15 @@ class RedisCalls {
   void run_plan(const RespCommand& command, const RespArgs& args, RespWriter& out);
   void scan(const RespArgs& args, char type, RespWriter& out);
   void count_keys(RespWriter& out);
+  void describe_channels(const RespArgs& args, RespWriter& out);
   void publish(const RespArgs& args, RespWriter& out);
 
   ScriptHost& host_;
   Rng seeds_;
   RespCursors cursors_;
   Database database_;
+  ByteView subscriptions_;
+  std::optional<ChannelSnapshot> channels_;  // decoded by the first PUBSUB
   std::string reply_;
   std::vector<DataResult> messages_;
   std::size_t message_bytes_ = 0;

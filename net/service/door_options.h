@@ -46,6 +46,7 @@ struct DoorOptions {
   std::string version = std::string(node::kVersion);
   std::size_t connections_max = kConnectionsMax;
   std::size_t request_bytes_max = kRequestBytesMax;  // of keys and values; sizes the input buffers
+  std::size_t bulk_bytes_max = kBulkBytesMax;        // see InputLimits
   GrpcOptions grpc = {};
   std::size_t reply_bytes_max = RequestLimits().reply_bytes;
   std::size_t memory_bytes_max = kClientMemoryDefault;

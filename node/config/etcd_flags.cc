@@ -77,7 +77,8 @@ constexpr EtcdFlag kEtcdOnlyFlags[] = {
     honored_flag("peer-skip-client-san-verification", kSwitch, "", "",
                  "do not match a dialing peer's certificate against its address"),
     honored_flag("max-request-bytes", kBytes, "BYTES", "1536KiB",
-                 "largest request for CP keys, up to 10 MiB"),
+                 "largest request for CP keys, up to 10 MiB; if unset, a Redis command or MULTI "
+                 "with several values can have 10 MiB"),
     honored_flag("max-txn-ops", kNumber, "N", "128", "most operations in a transaction"),
     honored_flag("max-learners", kNumber, "N", "1", "most learners in the cluster"),
     honored_flag("max-concurrent-streams", kNumber, "N", "4096",

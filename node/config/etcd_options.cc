@@ -28,6 +28,8 @@ Checked<void> read_input_limits(const Parsed& parsed, ServeConfig& config) {
   if (config.max_client_memory < kClientMemoryPerRequestByte * limits.request_bytes) {
     return wrong("--max-client-memory must be at least 8 times --max-request-bytes.");
   }
+  const std::size_t affordable = config.max_client_memory / kClientMemoryPerRequestByte;
+  limits.bulk_bytes = parsed.has("max-request-bytes") ? 0 : std::min(kBulkBytesMax, affordable);
   if (limits.request_bytes > kRequestBytesMax && config.mode == Mode::kAp) {
     config.notes.emplace_back(
         "note: --max-request-bytes above 1.5 MiB applies to CP keyspaces only.");

@@ -329,6 +329,7 @@ net::DoorOptions Node::Parts::door_options() const {
   net::DoorOptions front;
   front.mode = config.mode;
   front.request_bytes_max = config.input_limits.request_bytes;
+  front.bulk_bytes_max = config.input_limits.bulk_bytes;
   front.grpc = config.grpc;
   front.reply_bytes_max = config.request_limits.reply_bytes;
   front.memory_bytes_max = config.max_client_memory;

@@ -3,12 +3,12 @@
 #include <string>
 #include <utility>
 
-#include "net/resp/resp_text.h"
+#include "datatypes/glob.h"
 
 namespace capstan::node {
 
 PubSubBridge::PubSubBridge(net::Loop& loop)
-    : loop_(loop), broker_(std::make_shared<pubsub::Broker>(net::matches_glob, [this] {
+    : loop_(loop), broker_(std::make_shared<pubsub::Broker>(matches_glob, [this] {
         if (!std::exchange(flush_due_, true) && !in_turn_) loop_.defer([] {});
       })) {}
 

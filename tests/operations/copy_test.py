@@ -237,9 +237,10 @@ def verification_finds_damaged_writes(size):
         assert_equal(call(target, "KEYS", "*"), [b"intact"])
 
 
-@node_case(MODES, ["1536KiB", "4MiB"], start=False)
+@node_case(MODES, ["default", "1536KiB", "4MiB"], start=False)
 def dry_run_lists_what_the_copy_omits(node, mode, limit):
-    node.flags.append(f"--max-request-bytes={limit}")
+    if limit != "default":
+        node.flags.append(f"--max-request-bytes={limit}")
     node.cluster.bootstrap()
     node.cli("keyspace", "create", "ap/", "--mode=ap")
     node.cli("keyspace", "create", "n/", "--mode=ap", "--merge=counter")
@@ -252,7 +253,8 @@ def dry_run_lists_what_the_copy_omits(node, mode, limit):
                ("PFADD", "sparse", 1), ("PFADD", "dense", *range(5000)), ("SET", "huge", huge),
                ("RPUSH", "list", *range(200), huge), ("SET", "ap/large", large),
                ("XADD", "ap/stream", 1, 2, 3), ("SET", "n/text", "01"), ("SADD", "h/set", 1)]
-    (held if (mode, limit) == ("cp", "4MiB") else omitted).append(("SET", "large", large))
+    (held if (mode, limit) == ("cp", "4MiB") else omitted).extend([
+        ("SET", "large", large), ("XADD", "wide", 1, *["x" * 500_000] * 4)])
     with redis_server() as source:
         run(source, held)
         expected = contents(source) | {b"list": (b"string", -1, b"kept")}

@@ -6,6 +6,7 @@ import re
 from cluster import DEFAULT_AP, DEFAULT_CP, PLACEMENTS, assert_equal, case, cluster_case, main
 from lua_support import allow_writes
 from old_release import ROOT
+from resp_wire import Connection
 
 KIB, MIB = 1 << 10, 1 << 20
 BUDGETS = ["--max-read-bytes=128MiB", "--max-write-bytes=16MiB", "--max-reply-bytes=16MiB"]
@@ -16,7 +17,8 @@ NOT_IN_A_REQUEST = {  # no command of a script or MULTI reaches these
     "Requests in progress per node", "Subscriptions per connection", "Blocking pop",
     "Distinct waiting password checks; relayed requests"}
 # These commands fit a script's limits, or Lua cannot pass that many arguments.
-ONLY_IN_MULTI = {"Redis command", "`MULTI`, `MGET`, `MSET`", "Published messages of a `MULTI`"}
+ONLY_IN_MULTI = {"Redis command", "`MULTI`, `MGET`, `MSET`", "Published messages of a `MULTI`",
+                 "Redis command or `MULTI` in total"}
 
 
 def excesses(p):
@@ -34,7 +36,10 @@ def excesses(p):
         "--max-read-bytes": [("read limit", [("INCR", p + "large")] * 130)],
         "--max-write-bytes": [("write limit", [("SADD", long(30_000), *range(600))])],
         "--max-reply-bytes": [("reply limit", [("MGET", *[p + "large"] * 20)])],
-        "Request, value, `MULTI`": [
+        "Redis command or `MULTI` in total": [
+            ("10485760", [("SET", p + "v", long(MIB))] * 10),
+            ("10485760", [("DEL", *[long(KIB)] * 21_000)])],
+        "Request, value, Redis argument": [
             ("1572864", [command]) for command in [
                 ("SET", p + "v", long(2 * MIB)), ("RPUSH", p + "v", long(2 * MIB)),
                 ("APPEND", p + "large", long(MIB)), ("SETRANGE", p + "v", 2 * MIB, "x")]],
@@ -49,16 +54,19 @@ def excesses(p):
                      ("2^53", [("BOUNDED.ADD", p + "b", 2**52)] * 3)],
         "Redis command": [("1000000", [("SADD", p + "s", *[b""] * 1_000_000)])],
         "Published messages of a `MULTI`": [("1572864", [("PUBLISH", "c", long(MIB))] * 2)],
-        "`MULTI`, `MGET`, `MSET`": [("65536", [("MGET", *[p + "k"] * 65_537)]),
-                                    ("65536", [("GET", p + "k")] * 65_537)],
+        "`MULTI`, `MGET`, `MSET`": [("250000", [("MGET", *[p + "k"] * 250_001)]),
+                                    ("250000", [("GET", p + "k")] * 250_001)],
         "List position": [("position", [("RPUSH", long(64 * KIB), 1)]),
                           ("position", [("RPUSH", crowded, "first", 0), *inserts])],
         "JSON document write": [
             ("128 levels", [("JSON.SET", p + "j", "$", "[" * 129 + "]" * 129)]),
             ("128 levels", [("JSON.GET", p + "j", "$" + ".a" * 300)]),
             ("too large", document({"x" * 60_000: dict.fromkeys(range(200), 1)}))],
-        "Glob pattern": [("matching steps", f"redis.pcall({call}, '{p}*' .. ('x'):rep(999) .. 'y')")
-                         for call in ("'keys'", "'scan', 0, 'match'")],
+        "`JSON.GET` formatting": [
+            ("16 MiB", [*document([1] * 999), ("JSON.GET", p + "j", "INDENT", long(20_000))])],
+        "Glob pattern": [("matching steps", [(*head, f"{p}*{'x' * 999}y")]) for head in [
+            ("KEYS",), ("SCAN", 0, "MATCH"), ("SSCAN", p + "members", 0, "MATCH"),
+            ("HSCAN", p + "fields", 0, "MATCH"), ("ZSCAN", p + "scores", 0, "MATCH")]],
         "Pub/sub channel name or pattern": [("channel", [("PUBLISH", long(1025), "m")])],
         "Source": [("1 MiB", " " * MIB), ("5000", "local a = 1" + " or 1" * 5001)],
         "Instructions": [("instructions", costly * 2),
@@ -72,6 +80,7 @@ def excesses(p):
             ("2 MiB", f"{name}(('x'):rep(3e6))")
             for name in ("cjson.encode", "cjson.decode", "cmsgpack.pack")],
         "Pattern": [("4096", "string.find('a', ('.'):rep(4097))")],
+        "Channel names for `PUBSUB`": [("1 MiB", "redis.pcall('pubsub', 'numpat')")],
         "Published messages": [("1 MiB", "redis.pcall('publish', 'c', ('x'):rep(2^20))")],
     }
 
@@ -115,12 +124,18 @@ def an_exceeded_limit_changes_nothing(cluster, placement):
     node, p = cluster.nodes[0], placement.prefix
     allow_writes(cluster, placement)
     node.pipeline([("RPUSH", p + "jobs", *range(200)), ("SET", p + "large", "x" * MIB),
-                   ("SADD", p + "set", "m"), ("SET", p + "x" * 9000, 1),
+                   ("SADD", p + "set", "m"), ("SADD", p + "members", p + "x" * 9000),
+                   ("HSET", p + "fields", p + "x" * 9000, 1),
+                   ("ZADD", p + "scores", 1, p + "x" * 9000),
+                   ("SET", p + "x" * 9000, 1),
                    *[("MV.SET", p + "siblings", i) for i in range(100)]])
 
     def state():
         return node.pipeline([("KEYS", p + "*"), ("LLEN", p + "jobs"), ("STRLEN", p + "large")])
 
+    subscribers = [Connection(node.port) for _ in range(2)]
+    for n in range(1100):
+        subscribers[n % 2].call(b"subscribe", b"%1000d" % n)
     expected, faults = state(), []
     for limit, cases in excesses(p).items():
         for error, excess in cases:
@@ -130,6 +145,8 @@ def an_exceeded_limit_changes_nothing(cluster, placement):
                 before, expected = expected, state()
                 if error not in errors or expected != before:
                     faults.append(f"{limit}: {str(request)[:90]} -> {str(replies)[-300:]}")
+    for subscriber in subscribers:
+        subscriber.close()
     assert not faults, "\n".join(["", *faults])
     cluster.crash_and_restart()
     assert_equal(state(), expected)

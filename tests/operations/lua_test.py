@@ -5,11 +5,13 @@ import json
 import random
 import time
 from concurrent.futures import ThreadPoolExecutor
+from contextlib import closing
 
 from cluster import (AP_IN_CP, CP_IN_AP, DEFAULT_AP, DEFAULT_CP, PLACEMENTS, Cluster, assert_equal,
                      cluster_case, eventually_equal, main, node_case, wait_until)
 from lua_samples import COMMON, CORRECTED, EXCESSIVE, VARIABLE
 from lua_support import allow_writes, assert_error, comparing, evaluate
+from resp_wire import Connection, redis_server
 
 SET = "return redis.call('set', ARGV[1], 'v')"
 GET = "return redis.call('get', ARGV[1])"
@@ -226,10 +228,37 @@ def a_script_keeps_to_its_keyspace_and_its_permissions(cluster, placement):
         allowed, reply = evaluate(node, publish, [own], channel, "publish", channel, "m", **user)
         assert not allowed
         assert_error(reply, "NOPERM")
+    with closing(Connection(node.port)) as subscriber:
+        subscriber.call(b"auth", *map(str.encode, cluster.login))
+        subscriber.pipeline([[b"subscribe", own.encode()], [b"subscribe", b"secret"]])
+        listing = "return redis.call('pubsub', 'channels')"
+        assert_equal(evaluate(node, listing, [own], **user), [own])
     undeclared = str(evaluate(node, SET, [own], own + "2", **user))
     assert undeclared.startswith("NOPERM" if placement == CP_IN_AP else "OK"), undeclared
     digest = node.redis("SCRIPT", "LOAD", "return 1")
     assert_error(evaluate(node, digest, name="EVALSHA", login=False), "NOAUTH")
+
+
+@cluster_case([DEFAULT_CP, DEFAULT_AP])
+def pubsub_has_the_result_of_redis_on_every_member(cluster, placement):
+    allow_writes(cluster, placement)
+    store = b"return redis.call('set', 'count', redis.call('PubSub', 'numsub', 'a')[2])"
+
+    def replies(port):
+        with closing(Connection(port)) as subscriber, closing(Connection(port)) as client:
+            subscriber.pipeline([[b"subscribe", b"a"], [b"subscribe", b"b"],
+                                 [b"psubscribe", b"c*"]])
+            return client.pipeline([
+                *([name, b"return redis.call(unpack(ARGV))", b"0", b"pubsub", *words.split()]
+                  for name in (b"eval", b"eval_ro")
+                  for words in (b"channels a*", b"numsub a c b", b"numsub", b"numpat")),
+                [b"multi"], [b"eval", store, b"0"], [b"get", b"count"], [b"exec"]])
+
+    with redis_server() as port:
+        assert_equal(replies(cluster.nodes[1].port), replies(port))
+    cluster.crash_and_restart()  # the replay finds no subscriber
+    for node in cluster.nodes:
+        eventually_equal(lambda: node.redis("GET", "count"), "1")
 
 
 @node_case(on="cp")

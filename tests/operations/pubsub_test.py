@@ -49,6 +49,20 @@ def exchange(connection, commands):
     return [(kind, text.split()[0]) if kind == b"-" else (kind, text) for kind, text in replies]
 
 
+@cluster_case(on="cp", flags=["--heartbeat-interval=100", "--election-timeout=1000"])
+def subscriptions_take_effect_while_the_client_does_not_read(cluster):
+    n1, n2, _ = cluster.nodes
+    names = [f"{number:<900}" for number in range(12_000)]  # more than the sockets buffer
+    subscriber = n1.connect()
+    for name in names:
+        subscriber.send_command("SUBSCRIBE", name)
+    wait_for_subscribers(n2, names[-1], 1)
+    assert_equal(n2.redis("PUBLISH", names[-1], "result"), 1)
+    for count, name in enumerate(names, 1):
+        assert_equal(subscriber.read_response(), ["subscribe", name, count])
+    assert_equal(subscriber.read_response(), ["message", names[-1], "result"])
+
+
 @node_case(MODES, [2, 3])
 def random_commands_agree_with_redis(node, _mode, protocol):
     choose = random.Random(protocol).choice

@@ -82,7 +82,7 @@ class PubSubWorld {
 
   void start(int node) {
     host(node).world = this;
-    host(node).broker = std::make_unique<pubsub::Broker>(net::matches_glob);
+    host(node).broker = std::make_unique<pubsub::Broker>(matches_glob);
     host(node).topics.clear();
     host(node).ready = false;
     host(node).setting = 0;

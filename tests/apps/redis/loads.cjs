@@ -1,6 +1,6 @@
 // The Node.js libraries under a load of redis_loads_test.py: node loads.cjs NAME PORT...
 const assert = require("node:assert/strict");
-const { createHash } = require("node:crypto");
+const { createHash, randomBytes } = require("node:crypto");
 const { once } = require("node:events");
 const { readFileSync } = require("node:fs");
 const { createServer } = require("node:http");
@@ -68,9 +68,12 @@ const loads = {
   async connect_redis() {
     const { RedisStore } = require("connect-redis");
     const store = new RedisStore({ client: await nodeRedis() });
-    await forAll((n) => store.set(n, { text: payload(n) }));
+    const ids = range(count).map(() => randomBytes(24).toString("base64url")); // as express-session
+    await forAll((n) => store.set(ids[n], { text: payload(n) }));
     report("stored", await store.length());
-    for (const n of range(read)) received((await store.get(n)).text);
+    for (const n of range(read)) received((await store.get(ids[n])).text);
+    const all = new Map((await store.all()).map(({ id, text }) => [id, text]));
+    assert.ok(all.size === count && ids.every((id, n) => all.get(id) === payload(n)));
     await store.clear();
     report("left", await store.length());
   },

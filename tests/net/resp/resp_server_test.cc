@@ -236,9 +236,9 @@ TEST_CASE("resp: what is kept for a transaction has bounds, and so has a string 
   const std::string large = "set k " + std::string(60'000, 'x');
   std::string said = "+QUEUED\r\n";
   std::size_t queued = 0;
-  for (; said == "+QUEUED\r\n" && queued < 100; ++queued) said = script.say(large);
+  for (; said == "+QUEUED\r\n" && queued < 200; ++queued) said = script.say(large);
   CHECK(said.starts_with("-ERR the transaction is too large"));
-  CHECK(queued == kRequestBytesMax / 60'000 + 1);
+  CHECK(queued == kBulkBytesMax / 60'000 + 1);
   CHECK(script.say("exec").starts_with("-EXECABORT"));
   CHECK(script.handler.handled == 0);
 

@@ -1,0 +1,127 @@
+#include "net/resp/resp_transaction.h"
+
+#include <utility>
+#include <variant>
+
+#include "core/util/check.h"
+#include "net/service/session.h"
+
+namespace capstan::net {
+namespace {
+
+// The reply is written after the commit, when a limit can no longer undo the other commands.
+void check_pattern_in_engine(RespPlan& plan) {
+  if (!plan.pattern) return;
+  for (RequestOp& listing : plan.ask.success) {
+    std::get<DataRequest>(listing.op).args.push_back(plan.pattern->prefix + plan.pattern->text);
+  }
+  plan.pattern->is_checked = true;
+}
+
+void write_exec_reply(RespWriter& out, TxnResult& txn, std::vector<RespPlan>& plans,
+                      const std::vector<bool>& nested) {
+  if (!txn.succeeded) return out.null_array();
+  out.array(plans.size());
+  for (std::size_t i = 0; i < plans.size(); ++i) {
+    ResponseOp& response = txn.responses.at(i);
+    if (!nested[i]) {
+      TxnResult one{true, {}};
+      one.responses.push_back(std::exchange(response, {}));
+      response.result = std::move(one);
+    }
+    plans[i].say(out, std::get<TxnResult>(response.result));
+  }
+}
+
+}  // namespace
+
+void RespTransaction::finish_watch(std::vector<Compare> unchanged) {
+  CAPSTAN_ASSERT(failed_watches_ > 0);
+  --failed_watches_;
+  for (Compare& compare : unchanged) {
+    watched_bytes_ += sizeof(Compare) + compare.range.key.size();
+    watched_.push_back(std::move(compare));
+  }
+}
+
+void RespTransaction::open(Limits limits) {
+  CAPSTAN_ASSERT(!open_);
+  open_ = true;
+  limits_ = limits;
+}
+
+void RespTransaction::abort() {
+  aborted_ = open_;
+  plans_ = std::vector<RespPlan>();
+  scripts_.clear();
+}
+
+std::optional<std::string> RespTransaction::add(RespPlan plan, const RespArgs& args,
+                                                Traits traits) {
+  CAPSTAN_ASSERT(open_);
+  std::size_t& bytes = traits.publishes ? message_bytes_ : request_bytes_;
+  const std::size_t bytes_max = traits.publishes ? limits_.message_bytes : limits_.request_bytes;
+  for (const ByteView arg : args) bytes += arg.size();
+  if (plans_.size() == limits_.commands || bytes > bytes_max) {
+    abort();
+    return "ERR the transaction is too large: at most " + std::to_string(limits_.commands) +
+           " commands and " + std::to_string(bytes_max) +
+           (traits.publishes ? " bytes of messages" : " bytes");
+  }
+  if (aborted_) return std::nullopt;
+  writes_ |= traits.writes;
+  standalone_ &= traits.standalone;
+  plan_bytes_ += sizeof(RespPlan) + structure_bytes(plan.ask);
+  plans_.push_back(std::move(plan));
+  return std::nullopt;
+}
+
+bool RespTransaction::add_script(const SharedScript& script) {
+  return !aborted_ && scripts_.insert(&script).second;
+}
+
+TransactionStatus& RespTransaction::status() {
+  CAPSTAN_ASSERT(open_);
+  // No plan of an aborted transaction refers to the status, so its entries need not accumulate.
+  if (!status_ || aborted_) status_ = std::make_unique<TransactionStatus>();
+  return *status_;
+}
+
+std::size_t RespTransaction::memory_bytes() const {
+  return watched_bytes_ + (aborted_ ? 0 : plan_bytes_ + request_bytes_ + message_bytes_);
+}
+
+std::expected<RespTransaction::Joined, std::string> RespTransaction::join(
+    ClusterVersion active) && {
+  CAPSTAN_ASSERT(open_);
+  if (aborted_) return resp_error("EXECABORT Transaction discarded because of previous errors.");
+  if (failed_watches_ > 0) {
+    return resp_error(
+        "EXECABORT refused: an earlier WATCH failed, so the transaction was discarded. Not "
+        "applied");
+  }
+  TxnRequest all{std::move(watched_), {}, {}, true};
+  all.success.reserve(plans_.size());
+  std::vector<bool> nested;  // a command of several operations is a transaction of its own
+  for (RespPlan& plan : plans_) {
+    // A lone KEYS may span replication groups, but only as one range.
+    if (plans_.size() > 1 && active >= ClusterVersion::k4) {
+      skip_other_databases(plan);
+      check_pattern_in_engine(plan);
+    }
+    TxnRequest command = std::move(plan.ask);
+    command.in_order = true;
+    nested.push_back(!command.compare.empty() || command.success.size() != 1);
+    all.success.push_back(nested.back() ? RequestOp{std::move(command)}
+                                        : std::move(command.success.front()));
+  }
+  auto say = [plans = std::move(plans_), nested = std::move(nested)](RespWriter& out,
+                                                                     Reply& reply) mutable {
+    write_exec_reply(out, std::get<TxnResult>(reply.body), plans, nested);
+  };
+  auto kind = writes_ ? RespCommand::Kind::kWrite : RespCommand::Kind::kRead;
+  if (database_ || status_) kind = RespCommand::Kind::kSession;
+  return Joined{std::move(all), std::move(say), std::move(status_), kind, standalone_};
+}
+
+}  // namespace capstan::net
