@@ -236,6 +236,7 @@ void Engine::State::tick_while_busy() {
   raft.tick();
   if (++busy_ticks % kHelloTicks == 0) members.greet_all();
   quorum.tick();
+  proposals.tick_while_busy();
   stalls.on_own_write_applied();  // the writes do not wait for the network
   stalls.tick(false);
 }

@@ -280,9 +280,20 @@ void Proposals::on_new_term_applied(Term term) {
   std::ranges::sort(queue_);
 }
 
+void Proposals::extend_deadlines() {
+  const Micros now = ctx_.now.monotonic, previous = std::exchange(last_tick_, now);
+  // Shorter commands do not count, so that a stream of them cannot keep a lost write waiting.
+  if (!std::exchange(was_busy_, false) || now - previous < kSecond) return;
+  for (auto& [sequence, write] : writes_) {
+    write.deadline += now - std::max(previous, write.since);
+    if (write.client_deadline > 0) write.deadline = std::min(write.deadline, write.client_deadline);
+  }
+}
+
 void Proposals::tick() {
   constexpr std::uint64_t kScanTicks = 10;  // also between scans of more than kWriteBurst writes
   constexpr Micros kGrace = 500 * kMillisecond;  // for a lost quorum to return
+  extend_deadlines();
   if (ctx_.ticks % kScanTicks == 0) {
     const std::size_t rate = std::exchange(applied_since_scan_, 0) * (kSecond / kTick) / kScanTicks;
     applied_per_second_ = (3 * applied_per_second_ + rate) / 4;

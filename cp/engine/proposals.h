@@ -82,6 +82,9 @@ class Proposals {
 
   // Fails the writes that have timed out, or have lost their quorum or leader.
   void tick();
+  // Replaces tick() while a long command runs. The writes behind it cannot complete meanwhile, so
+  // that time does not count towards the server's timeout. A client's own timeout still counts it.
+  void tick_while_busy() { was_busy_ = true; }
   void fail_all(Reason unknown_because, const Refusal& refusal);
   // An installed snapshot may or may not contain the offered writes.
   void on_installed();
@@ -96,6 +99,7 @@ class Proposals {
   };
   std::optional<Refusal> encode(Request& request, const Who& who, Write& write);
   bool needs_wall_time(const ForwardInbox& inbox) const;
+  void extend_deadlines();
   void requeue(Writes::value_type& write);
   Writes::iterator finish(Writes::iterator at, Reply reply);
   Reply unknown(const Writes::value_type& write, Reason reason) const;
@@ -113,6 +117,8 @@ class Proposals {
   std::map<std::uint64_t, InFlight> forwards_;
   std::size_t applied_since_scan_ = 0;
   std::size_t applied_per_second_ = 0;
+  Micros last_tick_ = 0;
+  bool was_busy_ = false;  // since last_tick_
 };
 
 }  // namespace capstan::cp

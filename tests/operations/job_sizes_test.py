@@ -2,6 +2,9 @@
 
 import json
 import resource
+import signal
+import time
+from pathlib import Path
 
 from cases import options
 from cluster import (AP_IN_CP, CP_IN_AP, DEFAULT_AP, DEFAULT_CP, PLACEMENTS, Cluster, assert_equal,
@@ -164,6 +167,24 @@ def a_logged_script_needs_no_further_address_space(cluster):
     node.start(wait=False)
     assert node.wait_exit() > 0
     assert "address space" in node.log(since_start=True)
+
+
+@node_case(on="cp")
+def writes_behind_a_long_script_do_not_time_out(node):
+    def cpu_ticks():
+        pid = node.process.pid
+        return int(Path(f"/proc/{pid}/task/{pid}/stat").read_text().split()[13])
+
+    script = "for i = 1, ARGV[1] do end return redis.call('incr', 'n')"
+    client, before = node.connect(), cpu_ticks()
+    client.send_packed_command(client.pack_commands(
+        [("EVAL", script, 0, loops) for loops in [9e7] + [1e6] * 9]))
+    while cpu_ticks() < before + 10 and not client.can_read():
+        time.sleep(0.005)
+    node.process.send_signal(signal.SIGSTOP)  # the first script outlasts the timeout of 5 s
+    time.sleep(6)
+    node.process.send_signal(signal.SIGCONT)
+    assert_equal([client.read_response() for _ in range(10)], list(range(1, 11)))
 
 
 main()
