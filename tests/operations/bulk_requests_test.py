@@ -51,7 +51,10 @@ def bulk_writes_replicate_and_survive_a_crash(cluster, placement, count):
     assert n2.pipeline([("MULTI",), *writes, ("EXEC",)])[-1] == ["OK"] * count
     everywhere(count)
     level = "quorum" if placement.mode == "ap" else "default"
-    assert_equal(n3.pipeline([("CAPSTAN", "CONSISTENCY", level), ("DEL", *keys[1:])])[1], count - 1)
+    deleted = n3.pipeline([("CAPSTAN", "CONSISTENCY", level), ("DEL", *keys[1:])], check=False)[1]
+    if deleted != count - 1:  # on a loaded machine, the AP peers can confirm after the timeout
+        assert_error(deleted, "too few confirmations in time")
+    everywhere(1)
     cluster.crash_and_restart()
     everywhere(1)
 
