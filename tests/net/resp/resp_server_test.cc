@@ -69,10 +69,11 @@ TEST_CASE("resp: an oversized command fails, aborts its MULTI and leaves the con
   while (value.size() < 1'000'000) value += "set injected 1\r\n";
   std::string many_args = "*1000001\r\n" + bulk("del");
   for (int i = 0; i < 1'000'000; ++i) many_args += bulk("k");
-  const std::string mega = bulk(value);
+  std::string many_values = "*24\r\n" + bulk("rpush") + bulk("l");
+  for (int i = 0; i < 22; ++i) many_values += bulk(value);
   for (const std::string& command :
        {"*4\r\n" + bulk("set") + bulk("k") + bulk(value + value) + bulk("get"), many_args,
-        "*6\r\n" + bulk("rpush") + bulk("l") + mega + mega + mega + mega}) {
+        many_values}) {
     for (const std::size_t piece : {std::size_t{65'521}, 2 * command.size()}) {
       RespScript script;
       const std::string stream = "multi\r\nset a 1\r\n" + command + "exec\r\nexists a injected\r\n";
