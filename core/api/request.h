@@ -421,6 +421,8 @@ struct Request {
   Consistency consistency = {};  // of the client; the defaults supply an unset part
   Consistency levels = {};       // that the engine must give; the node sets them
   bool wants_token = false;      // the protocol can return Reply::session
+  // It is pipelined behind a CP write. It keeps its place among the node's writes, also as a read.
+  bool follows_write = false;
 };
 
 // The order that the node has given to a request, relative to the later requests of its connection.

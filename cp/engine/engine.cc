@@ -16,6 +16,7 @@
 
 #include "core/storage/table_snapshot.h"
 #include "core/util/check.h"
+#include "core/util/concat.h"
 #include "core/util/overloaded.h"
 #include "core/util/trace.h"
 #include "cp/engine/engine_state.h"
@@ -25,6 +26,7 @@
 #include "datatypes/data_expiry.h"
 #include "datatypes/databases.h"
 #include "datatypes/element.h"
+#include "datatypes/expiry.h"
 #include "engine/row_loader.h"
 
 namespace capstan::cp {
@@ -66,14 +68,28 @@ AlarmRequest own_alarm(MemberId self, AlarmType type, bool raise) {
   return {.action = raise ? kRaise : kClear, .member = self, .type = type, .by_itself = true};
 }
 
-// Prefetches the rows of the next puts. Returns the number of commands that this covers.
-std::size_t prefetch_puts(const Table& table, Reader commands) {
+// A linearizable read that touches no key.
+AlarmRequest barrier_read() { return {.action = AlarmRequest::Action::kList, .member = {}}; }
+
+// Prefetches the rows of the next commands' keys. Returns the number of commands that this covers.
+std::size_t prefetch_keys(const Mvcc& mvcc, Reader commands) {
   std::array<ByteView, Memtable::kExpectedMax> keys;
   std::size_t count = 0;
   for (; count < keys.size() && commands.ok() && !commands.done(); ++count) {
-    keys[count] = put_key_of(commands.bytes());
+    keys[count] = first_key_of(commands.bytes());
   }
-  if (count > 1) table.expect(Space::kNow, std::span(keys).first(count));
+  if (count < 2) return count;
+  const std::span rows = std::span(keys).first(count);
+  mvcc.table().expect(Space::kNow, rows);
+  if (!mvcc.moments().any()) return count;
+  const ByteView prefix = expiry_set();
+  std::string names;
+  for (const ByteView key : rows) append_all(names, prefix, key);
+  for (ByteView rest = names; ByteView & row : rows) {
+    row = rest.substr(0, prefix.size() + row.size());
+    rest.remove_prefix(row.size());
+  }
+  mvcc.table().expect(Space::kNow, rows);
   return count;
 }
 
@@ -148,6 +164,7 @@ void Engine::State::stop_at_conflict() {
   watches.end_all(no);
   proposals.fail_all(Reason::kLeaderLost, no);
   reads.fail_all(no);
+  ordered_reads.fail_all(no);
 }
 
 std::string Engine::State::conflict_text() const {
@@ -252,7 +269,7 @@ void Engine::State::tick_components() {
   // This read lets an idle member serve bounded reads at the start of a partition.
   if (ctx.ticks % kFreshnessTicks == 0 && quorum.hears_leader() &&
       !reads.is_fresh(kFreshnessTicks * kTick / 2)) {
-    submit_own(AlarmRequest{.action = AlarmRequest::Action::kList, .member = {}});
+    submit_own(barrier_read());
   }
   watches.tick(quorum.hears_leader() ? 0 : quorum.leader_silence());
   const StateVerifier::Actions verified = verifier.tick();
@@ -290,6 +307,7 @@ void Engine::State::end_turn() {
   const bool may_apply = !ctx.task.suspended() || continue_task();
   if (halted) return;
   if (!ctx.task.suspended() || !raft.is_leader()) offer_writes();
+  if (Answer passed = ordered_reads.begin_barrier()) submit_own(barrier_read(), std::move(passed));
   reads.request_index();
   notices.before_ready();
   carry_out(raft.take_ready(may_apply ? log.apply_limit() : Index{}));
@@ -310,6 +328,7 @@ void Engine::State::end_turn() {
   }
   watches.publish();
   if (!ctx.task.suspended()) executor.run(reads);
+  if (!ctx.task.suspended()) executor.run(ordered_reads);
   maybe_checkpoint();
   snapshot_sender.advance();
   catch_up.advance();
@@ -321,9 +340,8 @@ void Engine::State::end_turn() {
 bool Engine::State::continue_task() {
   const bool is_read = !applying;
   if (!ctx.task.resume()) return false;
-  if (is_read) {
-    executor.on_read_finished();
-  } else {
+  executor.on_read_finished();
+  if (!is_read) {
     apply_remaining_commands();
     if (applying) return false;
     // A restart would otherwise repeat every long command since the last checkpoint.
@@ -398,10 +416,14 @@ void Engine::State::apply_remaining_commands() {
       result.reset();
     }
     if (in.done()) return complete_entry();
-    if (prefetched == 0) prefetched = prefetch_puts(table, in);
+    if (prefetched == 0) prefetched = prefetch_keys(machine.mvcc(), in);
     const ByteView command = in.bytes();
     if (!in.ok()) return halt_at(entry.index);
     if (Mutants::on(Mutant::kExpiryByApplyClock) && !leases.is_expired_locally(command)) continue;
+    if (ordered_reads.size() > 0 &&
+        !executor.run_before(write_id_of(command), ordered_reads, turn_start)) {
+      return;
+    }
     applying->offset = entry.data->size() - in.left();
     const auto run = [this, command] {
       const Answerer self{ctx.actor, config.request_limits};
@@ -476,6 +498,8 @@ void Engine::State::on_installed() {
   raft.snapshot_installed(ctx.applied, position.config);
   watches.on_installed();
   proposals.on_installed();
+  // The snapshot may contain the writes that follow them.
+  ordered_reads.fail_all(safe_to_retry(Reason::kRecovering, config.name + " was behind."));
   snapshot_receiver.on_installed();
 }
 
@@ -484,6 +508,7 @@ void Engine::State::finish_stop() {
   const bool busy = proposals.size() > 0 || (raft.is_leader() && raft.transferring());
   if (busy && ctx.now.monotonic < stop_deadline) return;
   proposals.fail_all(Reason::kShuttingDown, *check_member());
+  ordered_reads.fail_all(*check_member());
   compactor.answer_waiters(true);
   transfer.poll();
   std::exchange(stopped, nullptr)();

@@ -75,7 +75,8 @@ std::optional<Refusal> Engine::State::check_member() const {
   if (ctx.stopping) return safe_to_retry(Reason::kShuttingDown, config.name + " is shutting down.");
   if (members.removed()) return Refusal{Reason::kRemoved, "refused: " + members.removed_text()};
   if (ctx.is_witness()) return members.witness_refusal();
-  if (proposals.size() + reads.load() + ctx.task.postponed() < kPendingRequestsMax) {
+  if (proposals.size() + reads.load() + ordered_reads.size() + ctx.task.postponed() <
+      kPendingRequestsMax) {
     return std::nullopt;
   }
   return safe_to_retry(Reason::kOverloaded, "too many requests are pending.");
@@ -113,7 +114,14 @@ std::optional<Refusal> Engine::State::dispatch(Request& request, Answer& answer)
     if (no && !damage && level == ConsistencyLevel::kBounded) {
       no = {Reason::kStale, no->detail + " The local data may be older than the bound."};
     }
-    if (!no) reads.add(std::move(request), std::move(answer), serializable);
+    if (!no && request.follows_write) {
+      // Between two writes, the read cannot wait for the log to reach a deadline.
+      delete_expired_keys_of(request.body);
+      proposals.keep_order();
+      ordered_reads.add(std::move(request), std::move(answer), serializable);
+    } else if (!no) {
+      reads.add(std::move(request), std::move(answer), serializable);
+    }
     return no;
   };
   const auto write = [&](const auto&... complete) {
@@ -124,6 +132,7 @@ std::optional<Refusal> Engine::State::dispatch(Request& request, Answer& answer)
     }
     (complete(), ...);
     if (!request.caller.node_itself) delete_expired_keys_of(request.body);
+    if (request.follows_write) proposals.keep_order();
     return proposals.add(request, who, options, answer);
   };
   const auto read_or_write = [&] { return is_write(request.body) ? write() : read(); };

@@ -25,6 +25,7 @@
 #include "cp/engine/log_retention.h"
 #include "cp/engine/log_writer.h"
 #include "cp/engine/membership.h"
+#include "cp/engine/ordered_reads.h"
 #include "cp/engine/proposals.h"
 #include "cp/engine/quorum_monitor.h"
 #include "cp/engine/range_scheduler.h"
@@ -118,6 +119,7 @@ struct Engine::State {
   RangeScheduler ranges{ctx};
   CommitNotices notices{ctx};
   ReadQueue reads{ctx, quorum};
+  OrderedReads ordered_reads{ctx, proposals, leases};
   ReadExecutor executor{ctx, members, quorum, access, leases, ranges, budget};
   WatchService watches{ctx, access};
   Compactor compactor{ctx, log, ranges, watches.watches()};

@@ -115,6 +115,26 @@ bool Proposals::needs_wall_time(const ForwardInbox& inbox) const {
          });
 }
 
+bool Proposals::has_pending_until(std::uint64_t sequence) const {
+  const auto first = std::ranges::find_if(writes_, [](const Writes::value_type& each) {
+    return !each.second.overdue && !each.second.options.member;
+  });
+  return first != writes_.end() && first->first <= sequence;
+}
+
+// The writes that may be offered now.
+std::vector<std::uint64_t> Proposals::take_queue() {
+  const Term term = ctx_.raft.term();
+  const auto is_undecided = [term](const Writes::value_type& each) {
+    return each.second.offered && each.second.offered < term;
+  };
+  if (ctx_.applied.term < term && !Mutants::on(Mutant::kWritePassesUndecided) &&
+      std::any_of(writes_.begin(), writes_.upper_bound(ordered_until_), is_undecided)) {
+    return {};
+  }
+  return std::exchange(queue_, {});
+}
+
 bool Proposals::propose(ForwardInbox& inbox) {
   CAPSTAN_ASSERT(ctx_.raft.is_leader());
   std::optional<std::string> wall_time = leases_.wall_time_prefix();
@@ -155,7 +175,7 @@ bool Proposals::propose(ForwardInbox& inbox) {
   };
   std::ranges::for_each(inbox.accepted(), add);
   inbox.clear();
-  for (std::uint64_t sequence : std::exchange(queue_, {})) {
+  for (std::uint64_t sequence : take_queue()) {
     const auto at = writes_.find(sequence);
     if (at == writes_.end()) continue;
     Write& write = at->second;
@@ -184,7 +204,7 @@ void Proposals::forward(bool separate_deletes) {
     ctx_.send(ctx_.raft.leader(), Forward{ctx_.actor, last_forward_, std::exchange(commands, {})});
     bytes = 0;
   };
-  for (std::uint64_t sequence : std::exchange(queue_, {})) {
+  for (std::uint64_t sequence : take_queue()) {
     const auto at = writes_.find(sequence);
     if (at == writes_.end()) continue;
     Write& write = at->second;

@@ -58,6 +58,12 @@ class Proposals {
   std::optional<Refusal> add(Request& request, const Who& who, const Options& options,
                              Answer& answer);
   std::size_t size() const { return writes_.size(); }
+  std::uint64_t last_sequence() const { return last_sequence_; }
+  // Whether a write up to `sequence` is unanswered. Overdue writes and membership changes, which
+  // can take arbitrarily long, do not count.
+  bool has_pending_until(std::uint64_t sequence) const;
+  // After a leader change, later writes wait until the writes so far can be offered again.
+  void keep_order() { ordered_until_ = last_sequence_; }
 
   // Leader: packs the inbox and the queue into as few entries as the limits allow. Returns false
   // and proposes nothing if a command must wait for the wall time.
@@ -100,6 +106,7 @@ class Proposals {
   std::optional<Refusal> encode(Request& request, const Who& who, Write& write);
   bool needs_wall_time(const ForwardInbox& inbox) const;
   void extend_deadlines();
+  std::vector<std::uint64_t> take_queue();
   void requeue(Writes::value_type& write);
   Writes::iterator finish(Writes::iterator at, Reply reply);
   Reply unknown(const Writes::value_type& write, Reason reason) const;
@@ -109,6 +116,7 @@ class Proposals {
   LeaseClock& leases_;
   Reconfiguration& reconfiguration_;
   std::uint64_t last_sequence_ = ctx_.sequence_origin();
+  std::uint64_t ordered_until_ = 0;
   Writes writes_;
   ScriptSender scripts_{ctx_.machine.scripts(),
                         [this](std::uint64_t sequence) { return writes_.contains(sequence); }};

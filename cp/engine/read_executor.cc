@@ -63,6 +63,28 @@ void ReadExecutor::run(ReadQueue& queue) {
   if (yields) ctx_.request_turn();
 }
 
+void ReadExecutor::run(OrderedReads& reads) {
+  const WorkBudget::Mark start = budget_.mark();
+  while (!long_read_) {
+    if (budget_.spent_since(start)) return ctx_.request_turn();
+    std::optional<Read> read = reads.take_confirmed();
+    if (!read) return;
+    answer(*read);
+  }
+}
+
+bool ReadExecutor::run_before(const WriteId& write, OrderedReads& reads,
+                              const WorkBudget::Mark& turn_start) {
+  while (std::optional<Read> read = reads.take_before(write)) {
+    answer(*read);
+    if (!long_read_ && budget_.spent_since(turn_start)) {
+      ctx_.task.start([] { SlicedTask::count_work(SlicedTask::kSliceWork); });
+    }
+    if (ctx_.task.suspended()) return false;
+  }
+  return true;
+}
+
 void ReadExecutor::answer(Read& read) {
   Reply out = ctx_.reply();
   if (auto no = admit(read, out)) return send(read, std::move(no), std::move(out));
@@ -77,6 +99,7 @@ void ReadExecutor::answer(Read& read) {
 }
 
 void ReadExecutor::on_read_finished() {
+  if (!long_read_) return;
   send(long_read_->read, std::move(long_read_->refusal), std::move(long_read_->out));
   long_read_.reset();
 }

@@ -12,6 +12,7 @@
 #include "cp/engine/held_reads.h"
 #include "cp/engine/lease_clock.h"
 #include "cp/engine/membership.h"
+#include "cp/engine/ordered_reads.h"
 #include "cp/engine/quorum_monitor.h"
 #include "cp/engine/range_scheduler.h"
 #include "cp/engine/read_queue.h"
@@ -35,7 +36,11 @@ class ReadExecutor {
   // Requests another turn if the budget runs out.
   // A long read may stay suspended in the context's task.
   void run(ReadQueue& queue);
-  // The suspended read has ended.
+  void run(OrderedReads& reads);
+  // Runs the reads that precede `write`. Returns false if the task is suspended, also because the
+  // budget of the turn has run out. The caller must then repeat the call.
+  bool run_before(const WriteId& write, OrderedReads& reads, const WorkBudget::Mark& turn_start);
+  // A suspended job has ended. This answers its read, if it was one.
   void on_read_finished();
 
  private:

@@ -90,6 +90,10 @@ enum class Mutant {
   kConversionSkipsRow = 122,         // a step of the element conversion resumes one row too far
   kScriptNotStored = 123,            // a shared script is lost in a restart or a snapshot
   kSnapshotDropsSuffix = 124,        // a snapshot replaces acknowledged entries that follow it
+  kReadPassesWrite = 130,            // a pipelined read runs before an earlier write
+  kWritePassesRead = 131,            // a pipelined read runs after a later write
+  kFailedBarrierConfirms = 132,      // a pipelined read runs without a quorum
+  kWritePassesUndecided = 133,       // a new leader gets pipelined writes out of order
 };
 
 struct Mutants {

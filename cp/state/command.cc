@@ -379,10 +379,24 @@ std::optional<Command> decode_command(ByteView bytes) {
   return command;
 }
 
-ByteView put_key_of(ByteView bytes) {
+ByteView first_key_of(ByteView bytes) {
   Reader in(bytes);
   Command command;
-  return read_command_head(in, command) == Kind::kPut ? in.bytes() : ByteView();
+  const Kind kind = read_command_head(in, command);
+  if (kind == Kind::kPut) return in.bytes();
+  if (kind != Kind::kTxnInOrder || in.varint() != 0) return {};  // the comparisons
+  in.varint();
+  if (static_cast<Kind>(in.u8()) != Kind::kData || in.varint() < 2) return {};
+  in.bytes();
+  const ByteView argument = in.bytes();
+  return argument.size() <= kKeyBytesMax ? argument : ByteView();
+}
+
+WriteId write_id_of(ByteView bytes) {
+  Reader in(bytes);
+  Command command;
+  read_command_head(in, command);
+  return command.id;
 }
 
 bool may_be_suspended(ByteView bytes) {

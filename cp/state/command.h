@@ -146,8 +146,10 @@ bool tells_wall(const Body& body) {
 
 // nullopt: not a command. Never reads past the end, never recurses past kTxnDepthMax.
 std::optional<Command> decode_command(ByteView bytes);
-// The key of a put, without validation. It is empty for other commands.
-ByteView put_key_of(ByteView bytes);
+// The key of a put, or the first argument of a data command, without validation. It is empty for
+// other commands.
+ByteView first_key_of(ByteView bytes);
+WriteId write_id_of(ByteView bytes);
 // Whether the command can be long and changes nothing but keys. No other command may run in slices,
 // because the node reads the users and the keyspace rules at any time.
 bool may_be_suspended(ByteView bytes);

@@ -6,6 +6,7 @@
 
 #include "core/storage/memtable.h"
 #include "core/util/check.h"
+#include "core/util/concat.h"
 #include "datatypes/request_budget.h"
 #include "engine/request_traits.h"
 #include "engine/write_timeout.h"
@@ -69,6 +70,17 @@ bool names_keys(const RequestBody& body) {
   return std::holds_alternative<RangeRequest>(body) || std::holds_alternative<PutRequest>(body) ||
          std::holds_alternative<DeleteRangeRequest>(body) ||
          std::holds_alternative<TxnRequest>(body);
+}
+
+std::vector<ByteView> key_arguments(const RespCommand& command, const RespArgs& args) {
+  std::vector<ByteView> keys;
+  const auto count = static_cast<int>(args.size());
+  const int last = command.last_key < 0 ? count + command.last_key : command.last_key;
+  for (int i = command.first_key; i <= std::min(last, count - 1);
+       i += std::max(command.key_step, 1)) {
+    keys.push_back(args[static_cast<std::size_t>(i)]);
+  }
+  return keys;
 }
 
 // The error of a single command that the data layer rejected, although its request succeeded.
@@ -195,7 +207,7 @@ bool RespSession::may_start(const RespCommand* command, const RespArgs& args) {
       asked_ == 0 && !blocked_ && !round_.is_open() && !is_far_behind()) {
     return !account().closed();
   }
-  if (must_wait(command) || yields_to_waiters(command, args)) return false;
+  if (must_wait(command, args) || yields_to_waiters(command, args)) return false;
   const bool is_probe = args.size() == 1 && is_word(args[0], "ping");
   return is_probe ? account().admit_probe() : account().admit_request();
 }
@@ -217,15 +229,31 @@ RespRequest::Found RespSession::read_ahead(ByteView bytes, std::size_t& count) {
   return found;
 }
 
-bool RespSession::must_wait(const RespCommand* command) const {
+bool RespSession::must_wait(const RespCommand* command, const RespArgs& args) const {
   if (requests_in_flight() >= kRespPipelineMax) return true;
   if (blocked_ || round_.is_open()) return true;
   if (asked_ == 0 || command == nullptr) return false;
-  if (is_blocking(*command)) return true;
+  if (is_blocking(*command) || asked_kind_ == Kind::kSession) return true;
+  // A transaction asks nothing before its EXEC.
+  if (in_multi() ? command->kind != Kind::kSession : command->name == "multi") return false;
+  const Kind kind = in_multi() && command->name == "exec" ? transaction_.kind() : command->kind;
   // One that belongs to the connection may change what the next means, or ask anything.
-  if (command->kind == Kind::kSession || asked_kind_ == Kind::kSession) return true;
-  return sequencing_ >=
-         (command->kind == asked_kind_ ? Sequencing::kNone : Sequencing::kWithinKind);
+  if (kind == Kind::kSession) return true;
+  if (kind == Kind::kRead && has_cp_write()) return !can_follow_write(*command, args);
+  return sequencing_ >= (kind == asked_kind_ ? Sequencing::kNone : Sequencing::kWithinKind);
+}
+
+// Such a read cannot wait for room in the output, and many reads are cheaper in batches.
+bool RespSession::can_follow_write(const RespCommand& read, const RespArgs& args) const {
+  constexpr std::size_t kPendingMax = 128, kReadsPerWriteMax = 32;
+  if (asked_ >= kPendingMax || reads_behind_write_ >= kReadsPerWriteMax || read.plan == nullptr ||
+      read.first_key == 0 || !read.fits(args.size())) {
+    return false;
+  }
+  const std::string& prefix = database_prefix(database_);
+  return std::ranges::all_of(key_arguments(read, args), [&](ByteView key) {
+    return context().handler.orders_reads(prefix.empty() ? key : concat(prefix, key));
+  });
 }
 
 // In Redis, blocked clients get the elements of a push before any later command runs. A command
@@ -240,15 +268,12 @@ bool RespSession::yields_to_waiters(const RespCommand* command, const RespArgs& 
   std::vector<ByteView> keys;
   if (name == "exec") {
     for (const Compare& watched : transaction_.watched()) keys.push_back(watched.range.key);
-  } else if (!in_multi() && command->first_key > 0 && !is_blocking(*command) &&
-             !name.contains("push") && name != "zadd") {
-    const auto count = static_cast<int>(args.size());
-    const int last = command->last_key < 0 ? count + command->last_key : command->last_key;
-    for (int i = command->first_key; i <= std::min(last, count - 1);
-         i += std::max(command->key_step, 1)) {
-      keys.push_back(args[static_cast<std::size_t>(i)]);
-    }
-  } else if (!in_multi() && name == "rpoplpush") {
+  } else if (in_multi() && asked_ == 0) {
+    // A queued command waits only for the earlier commands of its connection.
+  } else if (command->first_key > 0 && !is_blocking(*command) && !name.contains("push") &&
+             name != "zadd") {
+    keys = key_arguments(*command, args);
+  } else if (name == "rpoplpush") {
     keys.push_back(args[1]);
   }
   const auto wake_up = [weak = weak_from_this()] {
@@ -315,9 +340,12 @@ void RespSession::count_pending(Kind kind) {
 
 void RespSession::start(Kind kind, Request&& request) {
   Slot& slot = pipe_.back();
-  slot.charge = begin_request(request.body, kind == Kind::kWrite);
+  request.follows_write = has_cp_write();
+  reads_behind_write_ = kind == Kind::kRead ? reads_behind_write_ + 1 : 0;
+  const Kind ordered_as = request.follows_write && kind == Kind::kRead ? Kind::kWrite : kind;
+  slot.charge = begin_request(request.body, ordered_as == Kind::kWrite);
   update_account();
-  count_pending(kind);
+  count_pending(ordered_as);
   // A command in pieces gathers its reply outside the budget, so only one runs at a time.
   // Before cluster version 2, a DEL in pieces would also erase the writes that follow it.
   if (slot.steps && slot.steps->next && (kind == Kind::kRead || uses_version_1())) {

@@ -101,7 +101,11 @@ class RespSession final : public Session,
   std::size_t run_some(std::span<const RespRequest> requests);
   void count_pending(Kind kind);
   static std::string error_of(const Reply& reply);
-  bool must_wait(const RespCommand* command) const;
+  bool must_wait(const RespCommand* command, const RespArgs& args = {}) const;
+  bool has_cp_write() const {
+    return asked_ > 0 && asked_kind_ == Kind::kWrite && sequencing_ == Sequencing::kWithinKind;
+  }
+  bool can_follow_write(const RespCommand& read, const RespArgs& args) const;
   bool yields_to_waiters(const RespCommand* command, const RespArgs& args);
   void update_account();
   void run(const RespCommand* command, const RespArgs& args);
@@ -268,6 +272,7 @@ class RespSession final : public Session,
   std::size_t asked_ = 0;
   Kind asked_kind_ = Kind::kRead;
   Sequencing sequencing_ = Sequencing::kTotal;  // the weakest among them
+  std::size_t reads_behind_write_ = 0;  // since the last write; they count as writes above
   ReadRound round_;
 
   int version_ = 2;

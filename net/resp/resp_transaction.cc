@@ -119,9 +119,13 @@ std::expected<RespTransaction::Joined, std::string> RespTransaction::join(
                                                                      Reply& reply) mutable {
     write_exec_reply(out, std::get<TxnResult>(reply.body), plans, nested);
   };
-  auto kind = writes_ ? RespCommand::Kind::kWrite : RespCommand::Kind::kRead;
-  if (database_ || status_) kind = RespCommand::Kind::kSession;
-  return Joined{std::move(all), std::move(say), std::move(status_), kind, standalone_};
+  const RespCommand::Kind of_exec = kind();
+  return Joined{std::move(all), std::move(say), std::move(status_), of_exec, standalone_};
+}
+
+RespCommand::Kind RespTransaction::kind() const {
+  if (database_ || status_) return RespCommand::Kind::kSession;
+  return writes_ ? RespCommand::Kind::kWrite : RespCommand::Kind::kRead;
 }
 
 }  // namespace capstan::net

@@ -64,6 +64,8 @@ class RespTransaction {
   void select(std::size_t database) { database_ = database; }
   std::optional<std::size_t> database() const { return database_; }
 
+  // That of EXEC.
+  RespCommand::Kind kind() const;
   std::size_t size() const { return plans_.size(); }
   std::size_t memory_bytes() const;
 

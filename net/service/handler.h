@@ -128,6 +128,8 @@ class Handler {
   virtual Mode mode_of(ByteView /*key*/) const { return Mode::kCp; }
   // Whether run_batch() uses CommandBatch::confirmed_at().
   virtual bool batches_cp_reads() const { return false; }
+  // Whether a read of the key can use Request::follows_write.
+  virtual bool orders_reads(ByteView /*key*/) const { return false; }
   // In the default keyspace.
   virtual bool accepts_writes() const { return true; }
   virtual Topology topology() { return {}; }

@@ -68,7 +68,7 @@ struct DoorContext {
 inline bool returns_data(const RequestBody& write) {
   if (const auto* put = std::get_if<PutRequest>(&write)) return put->prev_kv;
   if (const auto* erase = std::get_if<DeleteRangeRequest>(&write)) return erase->prev_kv;
-  return std::holds_alternative<TxnRequest>(write);
+  return std::holds_alternative<TxnRequest>(write) || std::holds_alternative<RangeRequest>(write);
 }
 
 // The memory of a decoded transaction, without its keys and values.

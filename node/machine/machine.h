@@ -128,6 +128,8 @@ class Machine {
   // Runs the leading commands that one AP keyspace can serve at once.
   void run_batch(Caller&& caller, Epoch epoch, CommandBatch& batch,
                  RequestObserver* observer = nullptr);
+  // Whether a read of the key can use Request::follows_write.
+  bool orders_reads(ByteView key) const;
   void expect(std::span<const ByteView> keys) const;
 
   // Opens a stream of watches. It must not outlive the machine's turns by more than its

@@ -385,6 +385,11 @@ Reply Machine::node_reply(const KeyspaceRule& rule, const RequestBody& body) con
   return reply;
 }
 
+bool Machine::orders_reads(ByteView key) const {
+  const KeyspaceRule& rule = rules().of(key);
+  return rule.mode == Mode::kCp && !rule.is_changing();
+}
+
 void Machine::run_batch(Caller&& caller, Epoch epoch, CommandBatch& batch,
                         RequestObserver* observer) {
   const bool confirmed = batch.confirmed_at() || mutants::batch_read_unconfirmed;

@@ -51,6 +51,7 @@ class ClientService final : public net::Handler {
   bool accepts_writes() const override { return failover_.accepts_writes(); }
   Mode mode_of(ByteView key) const override { return machine_.rules().of(key).mode; }
   bool batches_cp_reads() const override { return incidents_ == nullptr; }
+  bool orders_reads(ByteView key) const override { return machine_.orders_reads(key); }
   bool has_lost_quorum() const override { return failover_.has_lost_quorum(); }
   net::Topology topology() override { return failover_.refresh(); }
   void expect(std::span<const ByteView> keys) override { machine_.expect(keys); }

@@ -18,6 +18,7 @@
 #include "tests/sim/keyspace_scenarios.h"
 #include "tests/sim/level_scenarios.h"
 #include "tests/sim/membership_scenarios.h"
+#include "tests/sim/pipeline_scenarios.h"
 #include "tests/sim/readiness_scenarios.h"
 #include "tests/sim/recovery_scenarios.h"
 #include "tests/sim/redelivery_scenarios.h"
@@ -247,6 +248,22 @@ TEST_CASE("cluster mutants: a request waits for its cold rows, in order") {
     check_scenario_catches(node::mutants::cold_request_overtaken,
                            [mode] { return writes_keep_their_order(mode); });
   }
+}
+
+TEST_CASE("cluster mutants: a CP pipeline keeps its order") {
+  const auto check_catches = [](cp::Mutant mutant, const std::function<std::string()>& scenario) {
+    CAPTURE(static_cast<int>(mutant));
+    CHECK(scenario() == "");
+    cp::Mutants::set(static_cast<int>(mutant));
+    CHECK(scenario() != "");
+    cp::Mutants::set(0);
+  };
+  check_catches(cp::Mutant::kReadPassesWrite, pipelined_write_is_lost);
+  check_catches(cp::Mutant::kFailedBarrierConfirms, pipelined_read_is_isolated);
+  check_catches(cp::Mutant::kWritePassesRead,
+                [] { return pipelines_keep_their_order(PipelineFault::kNone); });
+  check_catches(cp::Mutant::kWritePassesUndecided,
+                [] { return pipelines_keep_their_order(PipelineFault::kLeaderCrashes); });
 }
 
 TEST_CASE("cluster mutants: a write waits for its decision") {

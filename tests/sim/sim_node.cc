@@ -530,7 +530,7 @@ void SimNode::submit(Request request, Answer answer) {
   }
   post([this, r = std::move(request), a = std::move(answer)](node::Machine& machine) mutable {
     if (number() % 2 == 1 && run_in_batch(machine, r, a)) return counters_.add("batched command");
-    if (number() % 2 == 1) {
+    if (number() % 2 == 1 && !r.follows_write) {
       a = repeating_in_batch(machine, r, std::move(a), [this] { counters_.add("batched CP read"); });
     }
     submit_with_probe(world_, counters_, machine, std::move(r), std::move(a));

@@ -52,10 +52,12 @@ class FakeHandler final : public net::Handler, public net::AdminHandler {
   }
   // If set, it gets the batches.
   std::function<void(Caller&&, Epoch, CommandBatch&)> execute_batch;
+  std::function<bool(ByteView key)> can_order;
   void run_batch(Caller&& caller, Epoch epoch, CommandBatch& batch) override {
     if (execute_batch) execute_batch(std::move(caller), epoch, batch);
   }
   bool batches_cp_reads() const override { return execute_batch != nullptr; }
+  bool orders_reads(ByteView key) const override { return can_order && can_order(key); }
   bool lacks_leader() const override { return !has_leader; }
   std::unique_ptr<BackupStream> backup(const Caller&, std::function<void()>) override {
     return nullptr;

@@ -25,6 +25,7 @@ struct PipelineNode final : RequestObserver {
       client.handler.mode = given == Sequencing::kTotal ? Mode::kAp : Mode::kCp;
     };
     if (!batches) return;
+    client.handler.can_order = [this](ByteView key) { return node.machine().orders_reads(key); };
     client.handler.execute_batch = [this](Caller&& caller, Epoch epoch, CommandBatch& batch) {
       node.machine().run_batch(std::move(caller), epoch, batch, this);
     };

@@ -132,6 +132,41 @@ TEST_CASE("command batch: a stalled disk makes each write unknown, and leaves th
   CHECK(batched.run("set a 1\r\n").starts_with("-TRYAGAIN"));
 }
 
+TEST_CASE("pipeline: reads and transactions do not wait for the sync of earlier writes") {
+  for (const Mode mode : {Mode::kAp, Mode::kCp}) {
+    PipelineNode server(mode);
+    server.node.default_disk().held = true;
+    const std::string commands =
+        "set k 1\r\nget k\r\nmulti\r\nincr k\r\nexec\r\nmget k k\r\nmulti\r\nincr k\r\nexec\r\n";
+    CHECK(server.run(commands, 5 * kTick) == "");
+    CHECK(server.client.context.counts.resp_requests == 9);
+    server.node.default_disk().held = false;
+    CHECK(server.run("") ==
+          "+OK\r\n$1\r\n1\r\n+OK\r\n+QUEUED\r\n*1\r\n:2\r\n*2\r\n$1\r\n2\r\n$1\r\n2\r\n"
+          "+OK\r\n+QUEUED\r\n*1\r\n:3\r\n");
+  }
+}
+
+TEST_CASE("pipeline: a read between two CP writes can take several slices") {
+  PipelineNode server(Mode::kCp);
+  for (int first = 0; first < 20'000; first += 1000) {
+    std::string command = "sadd s";
+    for (int i = first; i < first + 1000; ++i) command += " " + std::to_string(i);
+    REQUIRE(server.run(command + "\r\n", 10 * kTick) == ":1000\r\n");
+  }
+  CHECK(server.run("srem s 0\r\nsdiff s s\r\nscard s\r\nsrem s 1\r\nscard s\r\n", 5 * kSecond) ==
+        ":1\r\n*0\r\n:19999\r\n:1\r\n:19998\r\n");
+}
+
+TEST_CASE("pipeline: a read between two CP writes sees no expired key") {
+  PipelineNode server(Mode::kCp);
+  for (Micros ttl = 3 * kTick; ttl < 30 * kTick; ttl += kTick) {
+    const std::string set = "set k v px " + std::to_string(ttl / kMillisecond) + "\r\n";
+    REQUIRE(server.run(set, ttl + 2 * kTick) == "+OK\r\n");
+    CHECK(server.run("set a 1\r\nget k\r\nset a 2\r\n", 10 * kTick) == "+OK\r\n$-1\r\n+OK\r\n");
+  }
+}
+
 TEST_CASE("command batch: a pipeline keeps its order while its keyspace switches mode") {
   PipelineNode server(Mode::kCp);
   server.create("a/", Mode::kAp, MergeRule::kLww);

@@ -1,0 +1,23 @@
+#include "tests/sim/pipeline_scenarios.h"
+
+namespace capstan::sim {
+
+TEST_CASE("pipeline: CP reads and writes keep their order through faults of the leader") {
+  using enum PipelineFault;
+  for (const PipelineFault fault : {kNone, kLeaderCrashes, kLeaderIsIsolated, kDiskStalls}) {
+    for (std::uint64_t seed = 1; seed <= 5; ++seed) {
+      INFO("fault ", static_cast<int>(fault), ", seed ", seed);
+      CHECK(pipelines_keep_their_order(fault, seed) == "");
+    }
+  }
+}
+
+TEST_CASE("pipeline: a read waits for an earlier write that must be sent again") {
+  CHECK(pipelined_write_is_lost() == "");
+}
+
+TEST_CASE("pipeline: a read between failed writes needs a quorum") {
+  CHECK(pipelined_read_is_isolated() == "");
+}
+
+}  // namespace capstan::sim
