@@ -341,14 +341,14 @@ void Memtable::remove_newest_row() {
   slots_[gap] = {};
 }
 
-void Memtable::each_erased_since_savepoint(const std::function<void(const Row&)>& visit) const {
+void Memtable::each_changed_since_savepoint(const std::function<void(const Row&)>& visit) const {
   CAPSTAN_ASSERT(savepoint_);
   for (const Undo& undo : undo_) {
-    if (undo.row->erased) visit(*undo.row);
+    visit(*undo.row);
     SlicedTask::count_work();
   }
   for (const Row* row : std::span(rows_).subspan(savepoint_->rows)) {
-    if (row->erased) visit(*row);
+    visit(*row);
     SlicedTask::count_work();
   }
 }

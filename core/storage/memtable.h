@@ -78,11 +78,10 @@ class Memtable final : public ChangeSource {
   // pin_values() and clear() are not allowed meanwhile.
   void set_savepoint();
   void release_savepoint();
-  bool has_savepoint() const { return savepoint_.has_value(); }
   // Undoes the writes since the savepoint, frees their memory and releases the savepoint.
   void roll_back();
-  // Visits at least the rows that were erased since the savepoint.
-  void each_erased_since_savepoint(const std::function<void(const Row&)>& visit) const;
+  // Visits the rows that were written since the savepoint, except the new ones of run().
+  void each_changed_since_savepoint(const std::function<void(const Row&)>& visit) const;
 
   std::size_t bytes() const { return bytes_; }  // of the arena, and the overhead of many rows
   // Empty again. Keeps what memory its rows took, and no more.

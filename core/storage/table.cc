@@ -97,14 +97,18 @@ void Table::put(Space space, ByteView key, ByteView value) {
   if (ErasedRanges& erased = erased_in(space); !erased.empty()) erased.exclude(key);
   if (space == Space::kCell && !tombstones_.empty()) tombstones_.exclude(key);
   active_->set(space, key, value);
-  if (space != Space::kNow) return;
-  active_->has_savepoint() ? key_index_.erase(key) : key_index_.store(key, value);
+  cache(space, key, value);
 }
 void Table::erase(Space space, ByteView key) {
   count_row_access(key.size());
   begin_change();
   active_->set(space, key, std::nullopt);
-  if (space == Space::kNow) key_index_.erase(key);
+  cache(space, key, std::nullopt);
+}
+
+void Table::cache(Space space, ByteView key, std::optional<ByteView> value) const {
+  if (space != Space::kNow) return;
+  value && value->empty() ? key_index_.erase(key) : key_index_.store(key, value.value_or(""));
 }
 
 std::optional<ByteView> Table::find_cached(Space space, ByteView key) const {
@@ -123,7 +127,7 @@ const Memtable::Row* Table::find(Space space, ByteView key) const {
 std::optional<std::string> Table::get(Space space, ByteView key) const {
   std::optional<std::string> found;
   if (const std::optional<ByteView> cached = find_cached(space, key)) {
-    found.emplace(*cached);
+    if (!cached->empty()) found.emplace(*cached);
   } else if (const Memtable::Row* row = find(space, key); row == nullptr) {
     found = get_from_base(space, key);
   } else if (!row->erased) {
@@ -168,10 +172,8 @@ std::optional<std::string> Table::get_from_base(Space space, ByteView key) const
   count_backend_access();
   Result<std::optional<std::string>> found = base_.get(space, key);
   if (found && row) recent_reads_->add(*row, *found);
-  if (found && *found) {
-    work_ += (*found)->size();
-    if (space == Space::kNow) key_index_.store(key, **found);
-  }
+  if (found && *found) work_ += (*found)->size();
+  if (found) cache(space, key, *found);
   if (found) return *std::move(found);
   failed(found.error());
   return std::nullopt;
@@ -282,8 +284,10 @@ void Table::roll_back() {
   interim_ranks_.reset();
   summaries_.clear();
   has_savepoint_ = false;
-  active_->each_erased_since_savepoint(
-      [this](const Memtable::Row& row) { erased_in(row.space).exclude(row.key); });
+  active_->each_changed_since_savepoint([this](const Memtable::Row& row) {
+    if (row.erased) erased_in(row.space).exclude(row.key);
+    if (row.space == Space::kNow) key_index_.erase(row.key);
+  });
   active_->roll_back();
   // A scan between two slices may have passed rows that are restored now.
   if (!SlicedTask::has_resumed()) return;

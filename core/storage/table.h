@@ -41,8 +41,8 @@ class Table {
   explicit Table(const Base& base, std::function<void(const Error&)> base_failed = {})
       : base_(base), base_failed_(std::move(base_failed)) {}
 
-  // Caches the rows of Space::kNow, which every CP read and write looks up. Only checkpoints and
-  // snapshots may change that space in the base.
+  // Caches the rows of Space::kNow, which every CP read and write looks up, and the absence of
+  // such rows. Only checkpoints and snapshots may change that space in the base.
   void cache_key_index(std::size_t bytes_max) { key_index_ = RowCache(bytes_max); }
 
   // Remembers recent reads of Space::kCell and Space::kTally, under the same condition.
@@ -59,7 +59,8 @@ class Table {
   template <class Show>
   void show(Space space, ByteView key, const Show& show) const {
     if (const std::optional<ByteView> cached = find_cached(space, key)) {
-      show(ByteView(std::string(*cached)));  // a read by the visitor can change the cache
+      // A read by the visitor can change the cache.
+      if (!cached->empty()) show(ByteView(std::string(*cached)));
     } else if (const Memtable::Row* row = find(space, key)) {
       work_ += row->erased ? 0 : row->size;
       if (!row->erased) show(row->value());
@@ -137,6 +138,7 @@ class Table {
   void load_all(Space space, std::span<const ByteView> keys) const;
   void count_backend_access() const;
   std::optional<ByteView> find_cached(Space space, ByteView key) const;
+  void cache(Space space, ByteView key, std::optional<ByteView> value) const;
   const Memtable::Row* find(Space space, ByteView key) const;
   std::optional<std::string> get_from_base(Space space, ByteView key) const;
   void failed(const Error& error) const;
@@ -151,7 +153,7 @@ class Table {
   std::shared_ptr<Memtable> active_ = parts_.take();
   std::shared_ptr<const Memtable> frozen_;
   std::function<void(const Error&)> base_failed_;
-  mutable RowCache key_index_;  // holds no write that roll_back() could undo
+  mutable RowCache key_index_;  // an empty value stands for an absent row
   mutable std::optional<RecentReads> recent_reads_;
   mutable std::set<std::string> index_requests_;
   mutable std::shared_ptr<InterimRanks> interim_ranks_;

@@ -3,7 +3,6 @@
 #include <utility>
 
 #include "core/util/check.h"
-#include "core/util/sliced_task.h"
 #include "datatypes/element.h"
 
 namespace capstan::cp {
@@ -12,17 +11,6 @@ namespace {
 bool has_large_value(const NowRow& row) { return !row.has_history && !row.value; }
 
 }  // namespace
-
-std::optional<std::string> LiveRows::find(ByteView name) const {
-  if (!is_element(name)) return table_.get(Space::kNow, name);
-  if (absent_.find(name)) {
-    SlicedTask::count_work();
-    return std::nullopt;
-  }
-  std::optional<std::string> row = table_.get(Space::kNow, name);
-  if (!row) absent_.store(name, {});
-  return row;
-}
 
 std::optional<std::string> LiveRows::value(ByteView name) const {
   std::optional<std::string> bytes = find(name);
@@ -63,9 +51,7 @@ void LiveRows::put_element(ByteView name, const NowRow* was, Revision modified, 
   put_element_row(encoded_, was != nullptr ? Revision{was->head.create} : modified, modified,
                   value);
   table_.put(Space::kNow, name, encoded_);
-  if (was == nullptr) {
-    forget(name);
-  } else if (!is_large && has_large_value(*was)) {
+  if (was != nullptr && !is_large && has_large_value(*was)) {
     table_.erase(Space::kOrder, large_value_key(name));
   }
 }

@@ -75,7 +75,6 @@ void Mvcc::save_layout() {
 }
 
 void Mvcc::load_layout() {
-  live_->forget_all();
   counts_->clear();
   upgraded_at_ = {};
   const auto row = table_.get(Space::kMeta, kLayoutKey);
@@ -125,7 +124,6 @@ void Mvcc::commit() {
 // changed_ and cut_links_ may keep additional keys, which does not affect any result.
 void Mvcc::roll_back() {
   table_.roll_back();
-  live_->forget_all();
   counts_->roll_back(facts_.revision);
   if (before_) clear_in_slices(*before_);
   facts_.digest = digest_before_;
@@ -265,7 +263,6 @@ std::optional<std::string> Mvcc::set_element(ByteView name, std::optional<ByteVi
   if (bytes) old = reads_old ? live_->value_of(name, was) : std::string();
   if (!upgraded_at_) {
     value ? void(put({name, *value})) : erase_row(name, was);
-    live_->forget(name);
     return old;
   }
   ++changes_;

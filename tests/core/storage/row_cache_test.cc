@@ -66,6 +66,7 @@ TEST_CASE("row cache: a table reads as a std::map across rollbacks, checkpoints 
         model.erase(key);
       } else {
         model[key] = std::string(rng.below(4) * 30, 'v') + std::to_string(rng.below(100));
+        if (rng.chance(0.1)) model[key].clear();
         for (Table* each : {&table, &uncached}) each->put(Space::kNow, key, model[key]);
       }
       const std::string probe = any_key();
