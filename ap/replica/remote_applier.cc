@@ -288,10 +288,13 @@ void RemoteApplier::overrule_marks(Bucket bucket, const std::string& key, const 
   for (const Sibling& one : std::vector(incoming.siblings.all())) {
     if (!one.value || causal_.context(bucket).covers(one.dot)) continue;
     ExpiryMark mark = decode_mark(*one.value);
-    // During a sync, a pushed time can arrive before a mark that it follows.
+    // During a sync, a pushed time can arrive before a mark that it follows. Its context then names
+    // the mark's incarnation. A new mark of an omitted incarnation comes from an old copy.
     std::vector<Renewal> concurrent = renewals;
     std::erase_if(concurrent, [&](const Renewal& renewal) {
-      return follows_mark(renewal.time, one.dot) && !mutants::next_window_overrules;
+      return follows_mark(renewal.time, one.dot) &&
+             (renewal.time.seen->entries().covers(one.dot) || mutants::lower_incarnation_seen) &&
+             !mutants::next_window_overrules;
     });
     if (overrule(mark, concurrent, local, role)) replace_mark(incoming.siblings, one.dot, mark);
   }

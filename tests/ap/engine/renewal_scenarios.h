@@ -323,6 +323,29 @@ inline std::string old_copy_has_missed_persist() {
                            "seen 1 user ann; 6; v; 0");
 }
 
+// Node 2 starts from an old copy, with an incarnation below the one that the renewal has seen.
+inline std::string old_copy_expires_in_lower_incarnation() {
+  EngineWorld world(3);
+  redis(world, 0, "hset h user ann; incrby n 5; set s v; expire h 6; expire n 6; expire s 6");
+  world.run(kSecondTicks);
+  const EngineWorld::Backup old_copy = world.back_up(2);
+  world.crash(2);
+  world.store(2).incarnation += 1U << 21;  // more than the step of one start
+  world.start(2);
+  redis(world, 2, "set other v");
+  world.run(4 * kSecondTicks);
+  redis(world, 0, "expire h 3600; persist n; expire s 3600");
+  world.run(2 * kSecondTicks);
+  world.crash(2);
+  world.restore(2, old_copy);
+  world.cut({{0, 1}, {2}});
+  world.start(2);
+  redis(world, 2, "hset h seen 1; incr n");
+  world.run(5 * kSecondTicks);
+  world.heal();
+  return expect_everywhere(world, "hgetall h; get n; get s", "seen 1 user ann; 6; v");
+}
+
 // One side persists two values, and the other replaces them. One new TTL ends before the heal.
 inline std::string persist_meets_new_value() {
   EngineWorld world(3);

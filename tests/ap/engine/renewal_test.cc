@@ -230,6 +230,7 @@ TEST_CASE("ap renewal: directed scenarios") {
   CHECK(persist_meets_new_value() == "");
   CHECK(write_overtakes_expiry_in_sync() == "");
   CHECK(next_window_overtakes_expiry_in_sync() == "");
+  CHECK(old_copy_expires_in_lower_incarnation() == "");
   CHECK(write_follows_awaited_renewal() == "");
   CHECK(two_new_windows_meet() == "");
   CHECK(salvaged_counter_is_evicted_in_sync() == "");
