@@ -180,7 +180,7 @@ struct Engine::State {
 
   std::move_only_function<void()> stop_done;
   bool handed_over = false;
-  StopHandover handover{replica};
+  StopHandover handover{replica, [this](MemberId peer) { return members.counts(peer); }};
   enum class Stop : std::uint8_t { kNo, kHandOver, kMark, kMarked, kDone } stop = Stop::kNo;
 };
 

@@ -10,6 +10,7 @@ namespace capstan::ap::mutants {
 #endif
 
 CAPSTAN_ENGINE_MUTANT(stop_keeps_writes);        // a graceful stop does not wait for its peers
+CAPSTAN_ENGINE_MUTANT(stop_trusts_joiner);       // it relies on a peer that has not joined yet
 CAPSTAN_ENGINE_MUTANT(stop_keeps_repairs);       // it ignores what the replica writes meanwhile
 CAPSTAN_ENGINE_MUTANT(stop_after_short_outage);  // it gives up as soon as it reaches no peer
 CAPSTAN_ENGINE_MUTANT(stop_during_long_sync);    // or while a peer is still fetching its writes

@@ -38,7 +38,13 @@ bool StopHandover::is_over(std::uint64_t tick) {
 std::uint64_t StopHandover::unreplicated() const {
   if (!held_ || replica_.peers().all().empty()) return 0;
   VersionVector elsewhere;
-  for (const auto& [id, peer] : replica_.peers().all()) elsewhere.join(peer.claim.vector);
+  const auto& peers = replica_.peers().all();
+  const bool all_count =
+      mutants::stop_trusts_joiner ||
+      std::ranges::none_of(peers, [this](const auto& at) { return has_joined_(at.first); });
+  for (const auto& [id, peer] : peers) {
+    if (all_count || has_joined_(id)) elsewhere.join(peer.claim.vector);
+  }
   return elsewhere.lacks(*held_);
 }
 

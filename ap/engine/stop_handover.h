@@ -9,7 +9,9 @@
 #pragma once
 
 #include <cstdint>
+#include <functional>
 #include <optional>
+#include <utility>
 
 #include "ap/replica/replica.h"
 
@@ -20,7 +22,10 @@ class StopHandover {
   static constexpr std::uint64_t kAllPeersTicks = 50;
   static constexpr std::uint64_t kNoProgressTicks = 500;
 
-  explicit StopHandover(const Replica& replica) : replica_(replica) {}
+  // The other members may never hear of a peer that has not joined, so its copy does not count
+  // unless there are none.
+  StopHandover(const Replica& replica, std::function<bool(MemberId)> has_joined)
+      : replica_(replica), has_joined_(std::move(has_joined)) {}
 
   // The first call begins the handover. The replica must accept no more writes from clients.
   bool is_over(std::uint64_t tick);
@@ -29,6 +34,7 @@ class StopHandover {
 
  private:
   const Replica& replica_;
+  std::function<bool(MemberId)> has_joined_;
   std::optional<VersionVector> held_;
   std::uint64_t began_ = 0, progressed_ = 0;  // ticks
   std::uint64_t progress_mark_ = 0;

@@ -178,7 +178,7 @@ TEST_CASE("mutants: a stopping replica waits for a repair that it writes during 
     Schedule s({.nodes = 2});
     s.write(0, "a", "v");
     s.heal();
-    StopHandover handover(s.replica(0));
+    StopHandover handover(s.replica(0), [](MemberId) { return true; });
     REQUIRE(handover.is_over(0));
     s.write(0, "a", "repaired");
     const bool waits = !handover.is_over(2 * StopHandover::kAllPeersTicks);

@@ -141,6 +141,25 @@ inline std::string unrelated_delete_precedes_merge(int founders, GrownCluster::L
   return world.has_key(0, "unstable") ? violation : "a key that nobody deleted is gone";
 }
 
+// An isolated member adds a node and stops. Its partition heals two seconds later.
+inline std::string member_stops_beside_joiner() {
+  QuietCluster world(Mode::kAp, 3, with_spares(1));
+  const auto is_isolated = [](int node) { return node == 0 || node == 3; };
+  world.cluster.net->drop = [=](int from, int to, const node::PeerMessage&) {
+    return is_isolated(from) != is_isolated(to);
+  };
+  world.cluster.wait(3 * kSecond);
+  REQUIRE(world.insist(0, PutRequest{.key = "k", .value = "v"}));
+  start_spare(world, 3, true);
+  world.cluster.wait(kSecond);
+  world.cluster.node(0).stop_cleanly([] {});
+  world.cluster.wait(2 * kSecond);
+  world.cluster.net->drop = nullptr;
+  world.cluster.wait(10 * kSecond);
+  if (world.cluster.node(0).running()) return "the member does not stop";
+  return world.has_key(1, "k") ? "" : "only a node that is no member has the write";
+}
+
 // The Raft group has a member whose gossip record was lost, for example in a crash.
 inline std::string only_raft_knows_member() {
   QuietCluster world(Mode::kAp, 3, with_spares(1));

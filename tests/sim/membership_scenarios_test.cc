@@ -27,6 +27,10 @@ TEST_CASE("membership: a crash during the bootstrap does not cost a founder its 
   CHECK(founder_first_hears_joiner() == "");
 }
 
+TEST_CASE("membership: a stopping member hands its writes to a full member") {
+  CHECK(member_stops_beside_joiner() == "");
+}
+
 TEST_CASE("membership: every Raft member enters the member list") {
   CHECK(only_raft_knows_member() == "");
 }
