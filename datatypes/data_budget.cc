@@ -31,18 +31,17 @@ class MeteredStore final : public DataStore {
   std::optional<std::string> get(const std::string& name) const override {
     std::optional<std::string> value = store_.get(name);
     const std::size_t size = value ? value->size() : 0;
-    require(budget_.read(lookup_cost(value.has_value()) + name.size() + size) &&
-            budget_.hold(size));
+    require(budget_.read(lookup_cost(name, value.has_value()) + size) && budget_.hold(size));
     return value;
   }
   bool has(const std::string& name) const override {
     const bool found = store_.has(name);
-    charge_work(lookup_cost(found) + name.size());
+    charge_work(lookup_cost(name, found));
     return found;
   }
   std::optional<std::int64_t> moment(const std::string& key) const override {
     const std::optional<std::int64_t> found = store_.moment(key);
-    charge_work(lookup_cost(found.has_value()) + key.size());
+    charge_work(lookup_cost(key, found.has_value()));
     return found;
   }
   const Table& table() const override {
@@ -150,8 +149,10 @@ class MeteredStore final : public DataStore {
   bool charge_element(std::size_t bytes, std::size_t prefix) const {
     return budget_.read(kElementCost + bytes) && budget_.hold(kElementCost + bytes - prefix);
   }
-  std::size_t lookup_cost(bool found) const {
-    return found || !budget_.limits().version_4 ? kLookupCost : kElementCost;
+  // A command looks for several absent rows of each key. An ordinary name adds little to that work.
+  std::size_t lookup_cost(ByteView name, bool found) const {
+    if (found || !budget_.limits().version_4) return kLookupCost + name.size();
+    return kElementCost + name.size() - std::min(name.size(), kFreePrefixBytes);
   }
   void charge_put(ByteView name, std::size_t value) {
     require(budget_.check_row(name, value) && budget_.write(name.size() + value));
