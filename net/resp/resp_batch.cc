@@ -51,7 +51,7 @@ struct RespSession::Batch::Writes {
     session.account().end_request(slot.charge, 0);
     session.finish(slot, charged);
     if (durable && !last_error.empty()) reply = refused(Reason::kInvalid, last_error);
-    session.wrote(std::move(reply));
+    session.wrote(slot_number, std::move(reply));
   }
 };
 
@@ -136,6 +136,7 @@ void RespSession::Batch::add_reply(bool wrote, const Encode& encode) {
   if (wrote) {
     writes_->replies.at(writes_->count++) = {offset, slot_->said.size() - offset};
     writes_->last_error.clear();
+    unapplied_.reset();
     slot_->charge.bytes += session_.account().begin_request(requests_[served_].size(), false).bytes;
   }
   session_.hold_output(slot_->said, offset);
@@ -185,7 +186,9 @@ void RespSession::Batch::data_result(DataResult&& result, bool wrote) {
 
 Answer RespSession::Batch::finish(const Reply& reply) {
   if (unapplied_) {
-    session_.wrote(unapplied_->empty() ? Reply(reply) : refused(Reason::kInvalid, *unapplied_));
+    session_.wrote(session_.next_slot() - 1,
+                   unapplied_->empty() ? Reply(reply) : refused(Reason::kInvalid, *unapplied_),
+                   true);
   }
   session_.update_account();
   if (session_.pipe_.front().ready) session_.wake();

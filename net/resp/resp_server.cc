@@ -368,8 +368,10 @@ void RespSession::send(std::uint64_t number, Request&& request) {
   if (!pipe_[number - first_].ready) sequencing_ = std::max(sequencing_, given);
 }
 
-void RespSession::wrote(Reply&& reply) {
+void RespSession::wrote(std::uint64_t slot, Reply&& reply, bool ends_batch) {
   if (reply.mode == Mode::kCp && reply.replicas_have > 0) in_log_at_ = reply.replicas_have;
+  if (std::pair(slot, ends_batch) < last_write_at_) return;
+  last_write_at_ = {slot, ends_batch};
   reply.body = {};
   last_write_ = std::move(reply);
 }
@@ -396,7 +398,7 @@ void RespSession::answer(std::uint64_t number, Reply& reply) {
     write_reply(number - first_, reply);
   }
   if (error) reply = refused(Reason::kInvalid, *std::move(error));
-  if (writes) wrote(std::move(reply));
+  if (writes) wrote(number, std::move(reply));
 }
 
 void RespSession::write_reply(std::size_t index, Reply& reply) {
@@ -572,7 +574,7 @@ void RespSession::advance_blocked() {
     } else {
       return self->wake();
     }
-    if (writes) self->wrote(std::move(reply));
+    if (writes) self->wrote(self->blocked_slot_, std::move(reply));
   };
   if (fails_over_ && writes && blocked_->command().removes() && is_cp()) {
     request.timeout = kUntilDecided;

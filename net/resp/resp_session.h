@@ -188,7 +188,9 @@ class RespSession final : public Session,
   void answer(std::uint64_t number, Reply& reply);
   void write_reply(std::size_t index, Reply& reply);
   void write_long_reply(std::uint64_t number, ReplyBody&& body);
-  void wrote(Reply&& reply);
+  // Writes can complete out of order, and the last command counts. `ends_batch`: the command
+  // follows the other writes of its slot.
+  void wrote(std::uint64_t slot, Reply&& reply, bool ends_batch = false);
   void finish(Slot& slot, std::size_t from = 0);
   void give(std::string& out, std::size_t end);
 
@@ -277,6 +279,7 @@ class RespSession final : public Session,
 
   int version_ = 2;
   std::string name_, token_, library_, library_version_;
+  std::pair<std::uint64_t, bool> last_write_at_;  // see wrote()
   Reply last_write_;         // without its body; for CAPSTAN OUTCOME
   int in_log_at_ = INT_MAX;  // so many nodes are known to have all that it wrote in CP mode
   Epoch epoch_;              // of CAPSTAN EPOCH

@@ -135,6 +135,8 @@ TEST_CASE("command batch: a stalled disk makes each write unknown, and leaves th
 TEST_CASE("pipeline: reads and transactions do not wait for the sync of earlier writes") {
   for (const Mode mode : {Mode::kAp, Mode::kCp}) {
     PipelineNode server(mode);
+    CAPTURE(to_text(mode));
+    server.run("");  // until the node knows that its keyspace rules are current
     server.node.default_disk().held = true;
     const std::string commands =
         "set k 1\r\nget k\r\nmulti\r\nincr k\r\nexec\r\nmget k k\r\nmulti\r\nincr k\r\nexec\r\n";
