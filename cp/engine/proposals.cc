@@ -191,6 +191,28 @@ bool Proposals::propose(ForwardInbox& inbox) {
   return true;
 }
 
+// A full peer queue drops a Forward, and later ones would overtake it. Writes that must keep their
+// order therefore use only a part of that queue.
+std::vector<std::uint64_t> Proposals::take_forwardable() {
+  constexpr std::size_t kWindowBytes = kPeerQueueBytesMax / 4;
+  std::vector<std::uint64_t> taken = take_queue();
+  if (taken.empty() || !has_pending_until(ordered_until_)) return taken;
+  std::erase_if(forwards_, [this](const auto& sent) {
+    return std::ranges::none_of(sent.second.sequences,
+                                [this](std::uint64_t each) { return writes_.contains(each); });
+  });
+  std::size_t bytes = 0;
+  for (const auto& [number, sent] : forwards_) bytes += sent.bytes;
+  const auto rest = std::ranges::find_if(taken, [&](std::uint64_t sequence) {
+    const auto at = writes_.find(sequence);
+    const std::size_t size = at != writes_.end() ? at->second.command.size() : 0;
+    return std::exchange(bytes, bytes + size) > 0 && bytes > kWindowBytes;
+  });
+  queue_.assign(rest, taken.end());
+  taken.erase(rest, taken.end());
+  return taken;
+}
+
 void Proposals::forward(bool separate_deletes) {
   if (!ctx_.raft.leader() || queue_.empty()) return;
   std::vector<std::string> commands;
@@ -200,11 +222,11 @@ void Proposals::forward(bool separate_deletes) {
   const auto flush = [&] {
     if (commands.empty()) return;
     forwards_[++last_forward_] = {std::exchange(sequences, {}), ctx_.raft.term(),
-                                  ctx_.now.monotonic, resend_timeout(bytes)};
+                                  ctx_.now.monotonic, bytes};
     ctx_.send(ctx_.raft.leader(), Forward{ctx_.actor, last_forward_, std::exchange(commands, {})});
     bytes = 0;
   };
-  for (std::uint64_t sequence : take_queue()) {
+  for (std::uint64_t sequence : take_forwardable()) {
     const auto at = writes_.find(sequence);
     if (at == writes_.end()) continue;
     Write& write = at->second;
@@ -225,7 +247,7 @@ void Proposals::resend(bool all) {
   if (ctx_.raft.is_leader() || !ctx_.raft.leader()) return;
   for (auto at = forwards_.begin(); at != forwards_.end();) {
     auto& [number, sent] = *at++;
-    if (!all && ctx_.since(sent.sent_at) < sent.resend_after) continue;
+    if (!all && ctx_.since(sent.sent_at) < resend_timeout(sent.bytes)) continue;
     std::erase_if(sent.sequences, [this](std::uint64_t s) { return !writes_.contains(s); });
     // A write that was offered in another term may be in that term's log.
     if (sent.sequences.empty() || sent.term != ctx_.raft.term()) {

@@ -101,12 +101,13 @@ class Proposals {
     std::vector<std::uint64_t> sequences;
     Term term;
     Micros sent_at = 0;
-    Micros resend_after = 0;
+    std::size_t bytes = 0;
   };
   std::optional<Refusal> encode(Request& request, const Who& who, Write& write);
   bool needs_wall_time(const ForwardInbox& inbox) const;
   void extend_deadlines();
   std::vector<std::uint64_t> take_queue();
+  std::vector<std::uint64_t> take_forwardable();
   void requeue(Writes::value_type& write);
   Writes::iterator finish(Writes::iterator at, Reply reply);
   Reply unknown(const Writes::value_type& write, Reason reason) const;

@@ -31,6 +31,7 @@ void RespSession::tick() {
   if (!deaf_) deliveries_.renew();
   advance_blocked();
   if (yields_since_) wake();
+  if (held_up_ && !pipe_.empty() && pipe_.front().ready && ++unread_ticks_ > 1) wake();
   if (!listener_ || deaf_ || !listener_->has_lost_quorum(context().handler)) return;
   listener_.reset();
   deaf_ = true;  // libraries cannot handle an error that answers no command

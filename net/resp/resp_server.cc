@@ -8,6 +8,7 @@
 #include "core/util/check.h"
 #include "core/util/concat.h"
 #include "datatypes/request_budget.h"
+#include "engine/request_cost.h"
 #include "engine/request_traits.h"
 #include "engine/write_timeout.h"
 #include "net/resp/resp_batch.h"
@@ -83,6 +84,14 @@ std::vector<ByteView> key_arguments(const RespCommand& command, const RespArgs& 
   return keys;
 }
 
+bool returns_one_value(const RequestBody& read) {
+  const auto* txn = std::get_if<TxnRequest>(&read);
+  if (txn == nullptr) return true;
+  if (txn->success.size() != 1) return false;
+  const auto* data = std::get_if<DataRequest>(&txn->success.front().op);
+  return data == nullptr || is_short_command(*data);
+}
+
 // The error of a single command that the data layer rejected, although its request succeeded.
 std::optional<std::string> command_error(const Reply& reply) {
   const auto* txn = std::get_if<TxnResult>(&reply.body);
@@ -118,6 +127,15 @@ void RespSession::receive(ByteView bytes) {
     hold(0);
     close_with_error("TRYAGAIN too many requests are pending on this node");
   }
+}
+
+// Many libraries send a whole pipeline before they read a reply. Both sides would wait forever if
+// the node did not buffer the rest.
+bool RespSession::full() const {
+  constexpr std::size_t kReadAheadBytes = std::size_t{64} << 10;
+  if (!held_up_ || unread_.size() <= kReadAheadBytes) return false;
+  return unread_ticks_ <= 1 ||
+         context().counts.buffered_bytes >= context().options.buffered_bytes_max / 2;
 }
 
 void RespSession::close_with_error(std::string text) {
@@ -245,8 +263,8 @@ bool RespSession::must_wait(const RespCommand* command, const RespArgs& args) co
 
 // Such a read cannot wait for room in the output, and many reads are cheaper in batches.
 bool RespSession::can_follow_write(const RespCommand& read, const RespArgs& args) const {
-  constexpr std::size_t kPendingMax = 128, kReadsPerWriteMax = 32;
-  if (asked_ >= kPendingMax || reads_behind_write_ >= kReadsPerWriteMax || read.plan == nullptr ||
+  constexpr std::size_t kReadsPerWriteMax = 32;
+  if (unpaced_bytes_ >= context().options.buffered_bytes_max / 2 || reads_behind_write_ >= kReadsPerWriteMax || read.plan == nullptr ||
       read.first_key == 0 || !read.fits(args.size())) {
     return false;
   }
@@ -334,6 +352,7 @@ void RespSession::ask(Kind kind, RequestBody body, Steps steps, bool standalone)
 }
 
 void RespSession::count_pending(Kind kind) {
+  if (asked_ == 0) unpaced_bytes_ = 0;
   if (asked_++ == 0) sequencing_ = Sequencing::kTotal;
   asked_kind_ = kind;
 }
@@ -346,6 +365,10 @@ void RespSession::start(Kind kind, Request&& request) {
   slot.charge = begin_request(request.body, ordered_as == Kind::kWrite);
   update_account();
   count_pending(ordered_as);
+  if (ordered_as != kind) {
+    unpaced_bytes_ += returns_one_value(request.body) ? context().options.request_bytes_max
+                                                      : RequestLimits().reply_bytes;
+  }
   // A command in pieces gathers its reply outside the budget, so only one runs at a time.
   // Before cluster version 2, a DEL in pieces would also erase the writes that follow it.
   if (slot.steps && slot.steps->next && (kind == Kind::kRead || uses_version_1())) {
@@ -474,6 +497,7 @@ void RespSession::give(std::string& out, std::size_t end) {
     if (std::string& said = pipe_.front().said; !said.empty()) {
       const ByteView rest = ByteView(said).substr(sent_, end - out.size());
       out += rest;
+      unread_ticks_ = 0;
       sent_ += rest.size();
       if (sent_ < said.size()) return;
       release_output(std::exchange(sent_, 0));

@@ -50,7 +50,7 @@ class RespSession final : public Session,
     return (deaf_ || (input_ended_ && !held_up_)) && (pipe_.empty() || first_ >= end_slot_);
   }
   bool end_input() override { return input_ended_ = true; }
-  bool full() const override { return held_up_ && unread_.size() > 64 * 1024; }
+  bool full() const override;
   void shut() override;
   void tick() override;
   std::size_t requests_in_flight() const override { return pipe_.size() + joined_commands_; }
@@ -262,6 +262,7 @@ class RespSession final : public Session,
 
   std::string unread_;
   bool held_up_ = false;    // there is a whole request in it that must wait
+  int unread_ticks_ = 0;    // for which the client has taken none of its replies
   std::size_t budget_ = 0;  // drawn for it
   std::vector<RespRequest> requests_;
   RespDiscard discard_;
@@ -275,6 +276,7 @@ class RespSession final : public Session,
   Kind asked_kind_ = Kind::kRead;
   Sequencing sequencing_ = Sequencing::kTotal;  // the weakest among them
   std::size_t reads_behind_write_ = 0;  // since the last write; they count as writes above
+  std::size_t unpaced_bytes_ = 0;  // the most that such reads can return, since asked_ was 0
   ReadRound round_;
 
   int version_ = 2;

@@ -25,7 +25,6 @@ struct PipelineNode final : RequestObserver {
       client.handler.mode = given == Sequencing::kTotal ? Mode::kAp : Mode::kCp;
     };
     if (!batches) return;
-    client.handler.can_order = [this](ByteView key) { return node.machine().orders_reads(key); };
     client.handler.execute_batch = [this](Caller&& caller, Epoch epoch, CommandBatch& batch) {
       node.machine().run_batch(std::move(caller), epoch, batch, this);
     };
@@ -46,6 +45,10 @@ struct PipelineNode final : RequestObserver {
       node.run_until([] { return false; }, kTick);
     }
     return std::exchange(replies, {});
+  }
+  // Lets CP reads run between writes, as in the server.
+  void order_reads() {
+    client.handler.can_order = [this](ByteView key) { return node.machine().orders_reads(key); };
   }
   void create(const std::string& prefix, Mode mode, MergeRule merge) {
     const KeyspaceRequest request{KeyspaceRequest::Action::kCreate, {prefix, mode, merge}};

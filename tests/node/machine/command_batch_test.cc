@@ -132,9 +132,31 @@ TEST_CASE("command batch: a stalled disk makes each write unknown, and leaves th
   CHECK(batched.run("set a 1\r\n").starts_with("-TRYAGAIN"));
 }
 
+TEST_CASE("pipeline: reads between CP writes give the replies of reads that wait") {
+  for (const Mode mode : {Mode::kAp, Mode::kCp}) {
+    PipelineNode ordered(mode), waiting(mode, false);
+    ordered.order_reads();
+    for (PipelineNode* each : {&ordered, &waiting}) {
+      each->create("a/", Mode::kAp, MergeRule::kLww);
+      each->create("c/", Mode::kCp, MergeRule::kNone);
+    }
+    Rng rng(3);
+    for (int round = 0; round < 120; ++round) {
+      for (PipelineNode* each : {&ordered, &waiting}) {
+        if (round == 100) each->enable_authentication();
+      }
+      const std::string pipeline = round == 105 ? "auth u p\r\n" : random_pipeline(rng);
+      INFO("round ", round, ": ", pipeline);
+      REQUIRE(ordered.run(pipeline, 3 * kSecond) == waiting.run(pipeline, 3 * kSecond));
+    }
+    CHECK((ordered.counts == waiting.counts));
+  }
+}
+
 TEST_CASE("pipeline: reads and transactions do not wait for the sync of earlier writes") {
   for (const Mode mode : {Mode::kAp, Mode::kCp}) {
     PipelineNode server(mode);
+    server.order_reads();
     CAPTURE(to_text(mode));
     server.run("");  // until the node knows that its keyspace rules are current
     server.node.default_disk().held = true;
@@ -151,6 +173,7 @@ TEST_CASE("pipeline: reads and transactions do not wait for the sync of earlier 
 
 TEST_CASE("pipeline: a read between two CP writes can take several slices") {
   PipelineNode server(Mode::kCp);
+  server.order_reads();
   for (int first = 0; first < 20'000; first += 1000) {
     std::string command = "sadd s";
     for (int i = first; i < first + 1000; ++i) command += " " + std::to_string(i);
@@ -162,6 +185,7 @@ TEST_CASE("pipeline: a read between two CP writes can take several slices") {
 
 TEST_CASE("pipeline: a read between two CP writes sees no expired key") {
   PipelineNode server(Mode::kCp);
+  server.order_reads();
   for (Micros ttl = 3 * kTick; ttl < 30 * kTick; ttl += kTick) {
     const std::string set = "set k v px " + std::to_string(ttl / kMillisecond) + "\r\n";
     REQUIRE(server.run(set, ttl + 2 * kTick) == "+OK\r\n");
@@ -171,6 +195,7 @@ TEST_CASE("pipeline: a read between two CP writes sees no expired key") {
 
 TEST_CASE("command batch: a pipeline keeps its order while its keyspace switches mode") {
   PipelineNode server(Mode::kCp);
+  server.order_reads();
   server.create("a/", Mode::kAp, MergeRule::kLww);
   std::string replies, expected;
   int count = 0;
