@@ -86,7 +86,7 @@ bool RequestBudget::check_row(ByteView name, std::size_t value_bytes) {
 }
 
 std::uint64_t RequestBudget::instructions_max() const {
-  constexpr std::uint64_t kInstructions = 100'000'000, kPerReadBytes = std::uint64_t{512} << 20;
+  constexpr std::uint64_t kInstructions = 100'000'000, kPerReadBytes = std::uint64_t{256} << 20;
   const std::uint64_t multiple = limits_.version_4 ? limits_.read_bytes / kPerReadBytes : 1;
   return kInstructions * std::max<std::uint64_t>(multiple, 1);
 }

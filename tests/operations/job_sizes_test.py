@@ -134,11 +134,11 @@ def similar_strings_and_absent_keys_fit_the_budget(node):
     assert_equal(evaluate(node, drain), jobs)
 
 
-@node_case(on="cp", flags=["--max-read-bytes=1GiB"])
+@node_case(on="cp", flags=["--max-read-bytes=768MiB"])
 def the_instruction_limit_grows_with_the_read_limit(node):
     script = "local s = ('x'):rep(1e5) for i = 1, ARGV[1] do tonumber(s) end"
-    assert_equal(evaluate(node, script, [], 1500), None)
-    assert_error(evaluate(node, script, [], 1700), "limit of 200000000 instructions")
+    assert_equal(evaluate(node, script, [], 2250), None)
+    assert_error(evaluate(node, script, [], 2550), "limit of 300000000 instructions")
 
 
 @node_case(["cp", "ap"])
