@@ -130,6 +130,7 @@ def a_cache_outlasts_a_stopped_member(cluster, kind):
     """The client writes four quotas at 10 MB/s or less, so at most 3 MB are live."""
     n1, n2, n3 = cluster.nodes
     n1.redis("SET", "kept", "v", "EX", 3600)
+    time.sleep(2)  # a starting node waits this long for its peers before it frees values
     n3.stop()
     for batch in range(4 * QUOTA // (50 * len(VALUE))):
         start, commands = time.time(), []
