@@ -2,9 +2,9 @@
 // for what commands on keys mean; this file keeps what belongs to a connection: order, MULTI,
 // WATCH, who is logged in, which version of the protocol is spoken.
 //
-// Requests may be pipelined, and each sees what those before it did. Reads are asked together, and
-// so are writes; where one follows the other in CP mode it waits, since a read is not answered from
-// the log. What waits stays in the stream, and the client with it.
+// Requests may be pipelined, and each sees what those before it did. In CP mode, a read behind a
+// write runs at its place among the writes (cp/engine/ordered_reads.h), or waits for them. Commands
+// that wait stay in the stream, unless the client reads no replies.
 #pragma once
 
 #include <cstddef>
