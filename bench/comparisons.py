@@ -172,6 +172,17 @@ def render_apps(results: Json) -> str:
          for peer in own.get("ratio_to", [])])
 
 
+def render_apps_headline(results: Json) -> str:
+    def cell(systems: Json, mode: str) -> str:
+        own = systems.get(mode, {})
+        return next((rate_ratio(own, systems[peer]) for peer in own.get("ratio_to", [])), "-")
+
+    peers = {"redis": "Redis", "etcd": "etcd"}
+    return table(["Sustained load", "Peer", "AP / peer", "CP / peer"],
+                 [[app, peers[APP_PEERS[app]], cell(systems, "AP"), cell(systems, "CP")]
+                  for app, systems in results.items()])
+
+
 def render_churn(results: Json) -> str:
     def thirds(trend: Sequence[Json], field: str) -> str:
         return ", ".join(f"{trend[(len(trend) - 1) * i // 3][field]:.0f}" for i in (1, 2, 3))

@@ -38,7 +38,8 @@ from tables import Json
 PAGE, README, CHART = "docs/benchmarks.md", "README.md", "docs/throughput.svg"
 PEERS = ETCD, REDIS, VALKEY = "etcd", "redis-server", "valkey-server"
 STEADY_SECONDS = 600
-HEADLINES = {"throughput": comparisons.render_headline, "commands": command_rates.render_headline}
+HEADLINES = {"throughput": comparisons.render_headline, "commands": command_rates.render_headline,
+             "apps": comparisons.render_apps_headline}
 
 
 @dataclass(frozen=True)
