@@ -459,6 +459,7 @@ std::optional<Refusal> check_request(const RequestBody& body, const InputLimits&
 std::optional<Refusal> check_request(const RequestBody& body, InputLimits configured, Mode mode,
                                      ClusterVersion active) {
   if (mode == Mode::kAp) {
+    configured.bulk_bytes = configured.ordered_bytes(active);
     configured.request_bytes = std::min(configured.request_bytes, kRequestBytesMax);
   }
   if (Problem bad = check_request(body, configured, active)) return bad;

@@ -73,7 +73,7 @@ def a_script_deletes_more_small_hashes_than_it_could_write(node):
 
 
 LIMITS = {"--max-request-bytes=1536KiB": "1572864", "--max-cluster-version=3": "1572864",
-          "--max-client-memory=16MiB": "2097152"}
+          "--max-client-memory=16MiB": "2097152", "--max-request-bytes=2560KiB": "2621440"}
 
 
 @case(MODES, LIMITS)
