@@ -1,26 +1,32 @@
 #include "cp/engine/forward_inbox.h"
 
 #include <cstddef>
+#include <iterator>
 #include <variant>
+
+#include "cp/raft/mutants.h"
 
 namespace capstan::cp {
 
 void ForwardInbox::on_forward(MemberId from, Term term, Forward forward) {
   if (!ctx_.raft.is_leader() || term != ctx_.raft.term()) return;
   if (std::exchange(term_, term) != term) seen_.clear();
-  if (is_duplicate(forward)) return;
+  if (!take_number(forward)) return;
   if (const std::optional<Refusal> no = accept(from, forward)) {
     ctx_.send(from, ForwardRefused{forward.origin, forward.number, no->reason, no->detail});
   }
 }
 
-bool ForwardInbox::is_duplicate(const Forward& forward) {
+bool ForwardInbox::take_number(const Forward& forward) {
   constexpr std::uint64_t kWindow = 4096;  // an older number counts as a duplicate
   std::set<std::uint64_t>& seen = seen_[{forward.origin, forward.number >> kForwardSeriesBits}];
   const std::uint64_t newest = seen.empty() ? 0 : *seen.rbegin();
-  if (forward.number + kWindow <= newest || !seen.insert(forward.number).second) return true;
+  const auto preceding = std::distance(seen.lower_bound(forward.number - forward.follows),
+                                       seen.lower_bound(forward.number));
+  if (preceding < forward.follows && !Mutants::on(Mutant::kForwardOvertakes)) return false;
+  if (forward.number + kWindow <= newest || !seen.insert(forward.number).second) return false;
   while (seen.size() > kWindow) seen.erase(seen.begin());
-  return false;
+  return true;
 }
 
 std::optional<Refusal> ForwardInbox::accept(MemberId from, Forward& forward) {

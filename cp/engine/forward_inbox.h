@@ -3,6 +3,8 @@
 // A Forward is accepted or refused as a whole, and each number is processed once. Only the leader
 // of exactly the Forward's term accepts it. A follower that applies an entry of a later term
 // therefore knows that its missing writes will never be applied.
+//
+// A Forward that has overtaken one which it must follow is ignored. The follower repeats both.
 #pragma once
 
 #include <cstdint>
@@ -36,7 +38,8 @@ class ForwardInbox {
   void clear() { accepted_.clear(); }
 
  private:
-  bool is_duplicate(const Forward& forward);
+  // Records the number, unless it is a duplicate or too early.
+  bool take_number(const Forward& forward);
   std::optional<Refusal> accept(MemberId from, Forward& forward);
 
   const Context& ctx_;

@@ -116,9 +116,7 @@ bool Proposals::needs_wall_time(const ForwardInbox& inbox) const {
 }
 
 bool Proposals::has_pending_until(std::uint64_t sequence) const {
-  const auto first = std::ranges::find_if(writes_, [](const Writes::value_type& each) {
-    return !each.second.overdue && !each.second.options.member;
-  });
+  const auto first = std::ranges::find_if(writes_, &Write::is_awaited, &Writes::value_type::second);
   return first != writes_.end() && first->first <= sequence;
 }
 
@@ -191,8 +189,8 @@ bool Proposals::propose(ForwardInbox& inbox) {
   return true;
 }
 
-// A full peer queue drops a Forward, and later ones would overtake it. Writes that must keep their
-// order therefore use only a part of that queue.
+// A full peer queue drops a Forward, and all that follow it must be repeated. Writes that must keep
+// their order therefore use only a part of that queue.
 std::vector<std::uint64_t> Proposals::take_forwardable() {
   constexpr std::size_t kWindowBytes = kPeerQueueBytesMax / 4;
   std::vector<std::uint64_t> taken = take_queue();
@@ -213,17 +211,37 @@ std::vector<std::uint64_t> Proposals::take_forwardable() {
   return taken;
 }
 
+void Proposals::send_forward(std::uint64_t number, InFlight& sent) {
+  Forward message{ctx_.actor, number, {}};
+  for (const std::uint64_t each : sent.sequences) {
+    message.commands.push_back(writes_.at(each).command);
+  }
+  const auto is_awaited = [this](std::uint64_t sequence) {
+    const auto at = writes_.find(sequence);
+    return at != writes_.end() && at->second.is_awaited();
+  };
+  if (sent.ordered) {
+    auto first = forwards_.begin();
+    while (first->first < number && std::ranges::none_of(first->second.sequences, is_awaited)) {
+      ++first;
+    }
+    message.follows = static_cast<std::uint32_t>(number - first->first);
+  }
+  sent.sent_at = ctx_.now.monotonic;
+  ctx_.send(ctx_.raft.leader(), std::move(message));
+}
+
 void Proposals::forward(bool separate_deletes) {
   if (!ctx_.raft.leader() || queue_.empty()) return;
-  std::vector<std::string> commands;
+  const bool ordered = has_pending_until(ordered_until_);
   std::vector<std::uint64_t> sequences;
   std::size_t bytes = 0;
   bool adding = false;
   const auto flush = [&] {
-    if (commands.empty()) return;
-    forwards_[++last_forward_] = {std::exchange(sequences, {}), ctx_.raft.term(),
-                                  ctx_.now.monotonic, bytes};
-    ctx_.send(ctx_.raft.leader(), Forward{ctx_.actor, last_forward_, std::exchange(commands, {})});
+    if (sequences.empty()) return;
+    InFlight& sent = forwards_[++last_forward_];
+    sent = {std::exchange(sequences, {}), ctx_.raft.term(), 0, bytes, ordered};
+    send_forward(last_forward_, sent);
     bytes = 0;
   };
   for (std::uint64_t sequence : take_forwardable()) {
@@ -236,7 +254,6 @@ void Proposals::forward(bool separate_deletes) {
     if (bytes > 0 && bytes + write.command.size() > kEntryBytesMax) flush();
     bytes += write.command.size();
     write.offered = ctx_.raft.term();
-    commands.push_back(write.command);
     sequences.push_back(sequence);
     if (write.options.member) flush();
   }
@@ -245,19 +262,20 @@ void Proposals::forward(bool separate_deletes) {
 
 void Proposals::resend(bool all) {
   if (ctx_.raft.is_leader() || !ctx_.raft.leader()) return;
+  bool has_repeated = false;
   for (auto at = forwards_.begin(); at != forwards_.end();) {
     auto& [number, sent] = *at++;
-    if (!all && ctx_.since(sent.sent_at) < resend_timeout(sent.bytes)) continue;
+    const bool is_due = all || (has_repeated && sent.ordered) ||
+                        ctx_.since(sent.sent_at) >= resend_timeout(sent.bytes);
+    if (!is_due) continue;
     std::erase_if(sent.sequences, [this](std::uint64_t s) { return !writes_.contains(s); });
     // A write that was offered in another term may be in that term's log.
     if (sent.sequences.empty() || sent.term != ctx_.raft.term()) {
       forwards_.erase(std::prev(at));
       continue;
     }
-    Forward again{ctx_.actor, number, {}};
-    for (std::uint64_t s : sent.sequences) again.commands.push_back(writes_.at(s).command);
-    sent.sent_at = ctx_.now.monotonic;
-    ctx_.send(ctx_.raft.leader(), std::move(again));
+    send_forward(number, sent);
+    has_repeated = true;
   }
 }
 

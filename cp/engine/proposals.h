@@ -48,6 +48,9 @@ class Proposals {
     bool joint = false;          // its joint configuration is applied, so it will complete
     bool until_decided = false;  // engine/write_timeout.h
     bool overdue = false;        // it would otherwise have been answered as `unknown`
+
+    // Overdue writes and membership changes can take arbitrarily long, so nothing waits for them.
+    bool is_awaited() const { return !overdue && !options.member; }
   };
 
   Proposals(const Context& ctx, const QuorumMonitor& quorum, LeaseClock& leases,
@@ -59,10 +62,9 @@ class Proposals {
                              Answer& answer);
   std::size_t size() const { return writes_.size(); }
   std::uint64_t last_sequence() const { return last_sequence_; }
-  // Whether a write up to `sequence` is unanswered. Overdue writes and membership changes, which
-  // can take arbitrarily long, do not count.
+  // Whether a write up to `sequence` is unanswered and awaited.
   bool has_pending_until(std::uint64_t sequence) const;
-  // After a leader change, later writes wait until the writes so far can be offered again.
+  // Later writes enter the log after the writes so far, despite lost messages and leader changes.
   void keep_order() { ordered_until_ = last_sequence_; }
 
   // Leader: packs the inbox and the queue into as few entries as the limits allow. Returns false
@@ -102,7 +104,9 @@ class Proposals {
     Term term;
     Micros sent_at = 0;
     std::size_t bytes = 0;
+    bool ordered = false;
   };
+  void send_forward(std::uint64_t number, InFlight& sent);
   std::optional<Refusal> encode(Request& request, const Who& who, Write& write);
   bool needs_wall_time(const ForwardInbox& inbox) const;
   void extend_deadlines();

@@ -140,6 +140,7 @@ struct Forward {
   Actor origin;
   std::uint64_t number = 0;
   std::vector<std::string> commands;
+  std::uint32_t follows = 0;  // the leader must have had this many preceding numbers
 };
 // None of the commands of that number was taken or ever will be.
 struct ForwardRefused {

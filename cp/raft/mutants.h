@@ -94,6 +94,7 @@ enum class Mutant {
   kWritePassesRead = 131,            // a pipelined read runs after a later write
   kFailedBarrierConfirms = 132,      // a pipelined read runs without a quorum
   kWritePassesUndecided = 133,       // a new leader gets pipelined writes out of order
+  kForwardOvertakes = 134,           // a pipelined write runs before one that the link has dropped
 };
 
 struct Mutants {

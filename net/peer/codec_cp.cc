@@ -131,6 +131,7 @@ void write(schema::CpMessage::Builder to, const cp::Forward& forward) {
   auto out = to.initForward();
   write(out.initOrigin(), forward.origin);
   out.setNumber(forward.number);
+  out.setFollows(forward.follows);
   auto list = out.initCommands(static_cast<capnp::uint>(forward.commands.size()));
   for (capnp::uint i = 0; i < forward.commands.size(); ++i) {
     list.set(i, data_of(forward.commands[i]));
@@ -267,6 +268,8 @@ cp::Append read_append(Checker& check, Term term, schema::CpAppend::Reader from)
 
 cp::Forward read_forward(Checker& check, schema::CpForward::Reader from) {
   cp::Forward out{check.life(from.getOrigin()), check.number(from.getNumber()), {}};
+  out.follows = from.getFollows();
+  check.require(out.follows <= out.number);
   const auto list = from.getCommands();
   check.require(list.size() <= kCommandsMax);
   for (capnp::uint i = 0; check.ok() && i < list.size(); ++i) {

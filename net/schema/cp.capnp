@@ -113,6 +113,7 @@ struct CpForward {
   origin @0 :CpLife;
   number @1 :UInt64;
   commands @2 :List(Data);
+  follows @3 :UInt32;  # cp/raft/message.h; releases before 0.4.0 ignore it
 }
 
 struct CpForwardRefused {

@@ -263,6 +263,8 @@ TEST_CASE("cluster mutants: a CP pipeline keeps its order") {
   check_catches(cp::Mutant::kFailedBarrierConfirms, pipelined_read_is_isolated);
   check_catches(cp::Mutant::kWritePassesRead,
                 [] { return pipelines_keep_their_order(PipelineFault::kNone); });
+  check_catches(cp::Mutant::kForwardOvertakes,
+                [] { return pipelines_keep_their_order(PipelineFault::kForwardsAreLost); });
   check_catches(cp::Mutant::kWritePassesUndecided,
                 [] { return pipelines_keep_their_order(PipelineFault::kLeaderCrashes); });
 }

@@ -70,7 +70,18 @@ class ListPipeline {
   std::int64_t acknowledged_ = 0;
 };
 
-enum class PipelineFault : std::uint8_t { kNone, kLeaderCrashes, kLeaderIsIsolated, kDiskStalls };
+enum class PipelineFault : std::uint8_t {
+  kNone,
+  kLeaderCrashes,
+  kLeaderIsIsolated,
+  kDiskStalls,
+  kForwardsAreLost
+};
+
+inline bool is_forward(const node::PeerMessage& message) {
+  const auto* raft = std::get_if<cp::Message>(&message);
+  return raft != nullptr && std::holds_alternative<cp::Forward>(raft->body);
+}
 
 // Every node that stays up has a client. The fault strikes the leader after a third of the run.
 inline std::string pipelines_keep_their_order(PipelineFault fault, std::uint64_t seed = 1) {
@@ -84,6 +95,11 @@ inline std::string pipelines_keep_their_order(PipelineFault fault, std::uint64_t
     if (node != leader || fault != kLeaderCrashes) clients.emplace_back(world, node);
   }
   Rng rng(seed);
+  if (fault == kForwardsAreLost) {
+    world.cluster.net->drop = [lost = Rng(seed)](int, int, const auto& message) mutable {
+      return is_forward(message) && lost.chance(0.01);
+    };
+  }
   for (int step = 0; step < kSteps; ++step) {
     if (step == kSteps / 3) {
       SimNode& node = world.cluster.node(leader);
@@ -99,7 +115,8 @@ inline std::string pipelines_keep_their_order(PipelineFault fault, std::uint64_t
   std::string violations;
   for (ListPipeline& client : clients) {
     violations += client.check();
-    if (fault == kNone && !client.all_succeeded()) violations += "a command has failed";
+    const bool may_fail = fault != kNone && fault != kForwardsAreLost;
+    if (!may_fail && !client.all_succeeded()) violations += "a command has failed";
   }
   return violations;
 }
@@ -109,8 +126,7 @@ inline std::string pipelined_write_is_lost() {
   QuietCluster world(Mode::kCp);
   ListPipeline client(world, (world.leader() + 1) % 3);
   world.cluster.net->drop = [](int, int, const node::PeerMessage& message) {
-    const auto* raft = std::get_if<cp::Message>(&message);
-    return raft != nullptr && std::holds_alternative<cp::Forward>(raft->body);
+    return is_forward(message);
   };
   client.push();
   client.read();

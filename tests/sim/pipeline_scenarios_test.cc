@@ -4,7 +4,8 @@ namespace capstan::sim {
 
 TEST_CASE("pipeline: CP reads and writes keep their order through faults of the leader") {
   using enum PipelineFault;
-  for (const PipelineFault fault : {kNone, kLeaderCrashes, kLeaderIsIsolated, kDiskStalls}) {
+  for (const PipelineFault fault :
+       {kNone, kLeaderCrashes, kLeaderIsIsolated, kDiskStalls, kForwardsAreLost}) {
     for (std::uint64_t seed = 1; seed <= 5; ++seed) {
       INFO("fault ", static_cast<int>(fault), ", seed ", seed);
       CHECK(pipelines_keep_their_order(fault, seed) == "");

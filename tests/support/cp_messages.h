@@ -32,7 +32,7 @@ inline std::vector<Message> all_kinds() {
       {{6}, HeartbeatReply{{1}, {2}, {3}, false, true}},
       {{6}, TimeoutNow{}},
       {{6}, Restored{life}},
-      {{6}, Forward{life, 9, {"one", std::string(5000, 'x')}}},
+      {{6}, Forward{life, 9, {"one", std::string(5000, 'x')}, 2}},
       {{6}, ForwardRefused{life, 9, Reason::kNoSpace, "full"}},
       {{6}, ReadRequest{life, 4}},
       {{6}, ReadReply{life, 4, true, {12}}},
