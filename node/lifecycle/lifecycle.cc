@@ -328,7 +328,11 @@ bool Lifecycle::take_founding(const Founding& theirs) {
       standing_ == NodeStanding::kEmpty || standing_ == NodeStanding::kMember;
   if (!record_.founding && options_.mode == Mode::kCp && may_be_founder) return false;
   const std::optional<Founding> before = record_.founding;
-  const bool related = before && (before->shares_founder(theirs) || before->id == theirs.id);
+  const bool related = before && before->is_related(theirs);
+  if (before && !related && !mutants::slow_founding_wins && record_.founding->backdate(theirs)) {
+    for (auto& [member, link] : links_) link.answered = false;
+    return false;
+  }
   if (before) {
     record_.founding->merge(theirs);
   } else {
@@ -510,7 +514,14 @@ void Lifecycle::follow_standing(const NodeFacts& facts) {
     if (!rejections_.empty()) listed.push_back(member.id);  // most ticks allocate nothing
     all_connected = all_connected && (member.id == options_.self || links_.contains(member.id));
   }
-  if (record_.founding && (all_connected || !is_ap)) record_.founding->complete = true;
+  const auto has_other_founding = [this](const auto& at) {
+    const std::optional<LifecycleGreeting>& theirs = at.second.greeting;
+    return theirs && theirs->founding && !theirs->founding->is_related(*record_.founding);
+  };
+  if (record_.founding && !record_.founding->complete) {
+    record_.founding->complete =
+        !is_ap || (all_connected && std::ranges::none_of(links_, has_other_founding));
+  }
   // A node that joins an AP cluster lists only itself at first.
   if (standing_ != NodeStanding::kJoining) rejections_.expire(listed, has_link(), now_);
   // Leaders do not send to removed members, so a node that has a leader was not removed.

@@ -108,8 +108,14 @@ bool Founding::precedes(const Founding& other) const {
   return std::tie(time, id) < std::tie(other.time, other.id);
 }
 
+bool Founding::backdate(const Founding& other) {
+  if (!complete || other.complete || other.time <= 1 || precedes(other)) return false;
+  time = other.time - 1;
+  return true;
+}
+
 void Founding::merge(const Founding& other) {
-  if (!shares_founder(other) && id != other.id) {
+  if (!is_related(other)) {
     if (other.precedes(*this)) *this = other;
     return;
   }

@@ -32,7 +32,11 @@ struct Founding {
   bool is_restored() const { return id != 0 && time == 0; }
   // Members that found a cluster together can see different founders, but never disjoint ones.
   bool shares_founder(const Founding& other) const;
+  bool is_related(const Founding& other) const { return id == other.id || shares_founder(other); }
   bool precedes(const Founding& other) const;
+  // A cluster that has had all members is earlier than an unrelated one that has not. If the clocks
+  // disagree, this corrects `time`, by which every release merges. Returns whether it did.
+  bool backdate(const Founding& other);
   // Keeps the earlier ID. The order of merges does not affect the ID.
   void merge(const Founding& other);
   friend bool operator==(const Founding&, const Founding&) = default;

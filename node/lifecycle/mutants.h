@@ -48,6 +48,7 @@ CAPSTAN_NODE_MUTANT(slow_handshake_ignored);     // or is still in progress
 CAPSTAN_NODE_MUTANT(greeting_ignored);           // or if no link follows its greeting
 CAPSTAN_NODE_MUTANT(taken_address_ignored);      // a single node serves in another node's place
 CAPSTAN_NODE_MUTANT(restored_cluster_ignored);   // its wiped first member keeps its own cluster
+CAPSTAN_NODE_MUTANT(slow_founding_wins);         // a slow clock makes a second cluster the earlier
 CAPSTAN_NODE_MUTANT(lone_restore_ready);         // a restored member ignores its peers' refusals
 
 #undef CAPSTAN_NODE_MUTANT

@@ -126,6 +126,25 @@ TEST_CASE("lifecycle mutants: only a new disk restarts in the founding mode of i
   });
 }
 
+TEST_CASE("lifecycle mutants: a second cluster with a slow clock is the one that is rebuilt") {
+  check_caught(mutants::slow_founding_wins, [](LifecycleCluster& cluster) {
+    Founding first = Founding::by({{901}, {902}}, 1000 * kSecond);
+    first.complete = true;
+    LifecycleNode& n1 = cluster.add(1, {.founding = first});
+    n1.held = kAllWrites;
+    LifecycleNode &n2 = cluster.add_empty(2), &n3 = cluster.add_empty(3);
+    cluster.link(n2, n3);
+    cluster.run(5 * kSecond);
+    REQUIRE(n2.lifecycle.record().founding);
+    n2.held = n3.held = {{Actor{n2.disk, 1}, Sequence{1}}};
+    cluster.link(n1, n2);
+    cluster.link(n1, n3);
+    cluster.run(kSecond);
+    return serves(n1) && !serves(n2) && !serves(n3) &&
+           n2.lifecycle.record().founding->id == first.id;
+  });
+}
+
 bool pair_waits_for_refusing_member(LifecycleCluster& cluster) {
   LifecycleNode &n2 = cluster.add_empty(2), &n3 = cluster.add_empty(3);
   cluster.link(n2, n3);
