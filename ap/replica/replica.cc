@@ -339,15 +339,17 @@ bool Replica::receive(MemberId from, const Beat& beat) {
 
 // Takes a new actor if a peer's knowledge shows that the data directory is outdated.
 void Replica::check_actor(const VersionVector& seen, const Actor& known_as) {
-  const Incarnation highest = provisional_.is_open() ? 0 : causal_.outdated_by(seen, known_as);
-  if (highest == 0) return;
-  writer_.close_batch();
-  causal_.move_above(highest, rng_);
-  pusher_.restart({});
-  exposed_.actor_changed();
-  journal_.report({true, "actor_usurped",
-                   "peers know a later start of this node, so its data directory is outdated or "
-                   "another process has used its name. Continuing with a new incarnation"});
+  if (provisional_.is_open()) return;
+  if (const Incarnation highest = causal_.outdated_by(seen, known_as)) {
+    writer_.close_batch();
+    causal_.move_above(highest, rng_);
+    pusher_.restart({});
+    exposed_.actor_changed();
+    journal_.report({true, "actor_usurped",
+                     "peers know a later start of this node, so its data directory is outdated or "
+                     "another process has used its name. Continuing with a new incarnation"});
+  }
+  if (cluster_version() >= ClusterVersion::k4) timestamps_.repeat_renewals(seen);
 }
 
 // ---- Deltas and anti-entropy --------------------------------------------------------------------

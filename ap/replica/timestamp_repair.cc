@@ -38,6 +38,40 @@ void TimestampRepair::rewrite_exposed(const Beat& beat) {
                        "rewritten with new timestamps"});
 }
 
+void TimestampRepair::repeat_renewals(const VersionVector& seen) {
+  Actor unknown;
+  for (const auto& [actor, last] : seen.entries()) {
+    if (actor.node == causal_.node() && !causal_.vector().of(actor)) unknown = actor;
+  }
+  if (!unknown.node || mutants::old_copy_renewal_seen) return;
+  const VersionVector own = causal_.vector();
+  for (const auto& [actor, last] : own.entries()) {
+    if (actor.node != unknown.node || actor > unknown || seen.covers({actor, last}) ||
+        repeated_.covers({actor, last})) {
+      continue;
+    }
+    repeated_.raise(actor, last);
+    std::vector<std::string> rows;
+    cells_.index().of(actor, last, rows);
+    for (const std::string& row : rows) {
+      if (is_expiry(row)) repeat_renewal(row, actor, seen.of(actor));
+    }
+  }
+}
+
+void TimestampRepair::repeat_renewal(const std::string& row, const Actor& actor, Sequence shared) {
+  const Cell cell = cells_.load(row).value_or(Cell());
+  const std::optional<Moment> latest = latest_expiry(moments_of(cell.siblings));
+  if (!latest || !latest->open()) return;
+  const auto is_unshared = [&](const Sibling& one) {
+    return one.value && one.dot.actor == actor && one.dot.sequence > shared &&
+           decode_moment(*one.value) == *latest;
+  };
+  if (std::ranges::none_of(cell.siblings.all(), is_unshared)) return;
+  writer_.assign(row, encode_moment(*latest));
+  writer_.close_batch_if_large();
+}
+
 void TimestampRepair::restamp(const std::string& key, const Cell& cell,
                               std::optional<Stamp> stamp) {
   // The new dot would escape a seal that is still removing the rows of a collection.

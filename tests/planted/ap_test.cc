@@ -144,6 +144,7 @@ TEST_CASE("mutants: every broken rule of the replica is caught") {
       {&mutants::hidden_rows_uncompared, old_copy_has_missed_persist},
       {&mutants::overtaking_write_expires, write_overtakes_expiry_in_sync},
       {&mutants::next_window_overrules, next_window_overtakes_expiry_in_sync},
+      {&mutants::old_copy_renewal_seen, old_copy_renews_in_lower_incarnation},
       {&mutants::lower_incarnation_seen, old_copy_expires_in_lower_incarnation},
       {&mutants::awaited_key_unsealed, write_follows_awaited_renewal},
       {&mutants::answer_stays_unanswered, two_new_windows_meet},

@@ -346,6 +346,55 @@ inline std::string old_copy_expires_in_lower_incarnation() {
   return expect_everywhere(world, "hgetall h; get n; get s", "seen 1 user ann; 6; v");
 }
 
+// Node 2 starts from an old copy and is isolated. Its peers know a later start of it. Both sides
+// run commands before and after the old deadline.
+struct OldCopyRun {
+  std::string peers_before = {}, copy_before = {}, peers_after = {}, copy_after = {};
+  int ticks_until_heal = 3 * kSecondTicks;
+  bool restarts = false;  // the copy, above the later start
+
+  // Returns the final state.
+  std::string result(bool is_below_later_start) const {
+    constexpr Incarnation kJump = 1U << 21;  // more than the step of one start
+    EngineWorld world(3);
+    const auto run = [&](std::size_t node, const std::string& commands) {
+      if (!commands.empty()) redis(world, node, commands);
+    };
+    const auto start_above = [&](Incarnation by) {
+      world.store(2).incarnation += by;
+      world.start(2);
+    };
+    run(0, "hset h user ann; incrby n 5; set s v; expire h 6; expire n 6; expire s 6");
+    world.run(kSecondTicks);
+    const EngineWorld::Backup old_copy = world.back_up(2);
+    world.crash(2);
+    start_above(kJump);
+    run(2, "set other v");
+    world.run(4 * kSecondTicks);
+    world.crash(2);
+    world.restore(2, old_copy);
+    world.cut({{0, 1}, {2}});
+    start_above(is_below_later_start ? 0 : 2 * kJump);
+    run(0, peers_before);
+    run(2, copy_before);
+    world.run(kSecondTicks + 2);
+    run(0, peers_after);
+    run(2, copy_after);
+    world.run(ticks_until_heal);
+    if (restarts) {
+      world.crash(2);
+      start_above(2 * kJump);
+    }
+    return expect_everywhere(world, "hgetall h; get n; get s", "");
+  }
+};
+
+inline std::string old_copy_renews_in_lower_incarnation() {
+  const std::string got =
+      OldCopyRun{.copy_before = "expire h 3600; persist n; expire s 3600"}.result(true);
+  return got == "a node reads user ann; 5; v" ? "" : got;
+}
+
 // One side persists two values, and the other replaces them. One new TTL ends before the heal.
 inline std::string persist_meets_new_value() {
   EngineWorld world(3);

@@ -231,6 +231,7 @@ TEST_CASE("ap renewal: directed scenarios") {
   CHECK(write_overtakes_expiry_in_sync() == "");
   CHECK(next_window_overtakes_expiry_in_sync() == "");
   CHECK(old_copy_expires_in_lower_incarnation() == "");
+  CHECK(old_copy_renews_in_lower_incarnation() == "");
   CHECK(write_follows_awaited_renewal() == "");
   CHECK(two_new_windows_meet() == "");
   CHECK(salvaged_counter_is_evicted_in_sync() == "");
@@ -493,6 +494,34 @@ TEST_CASE("ap renewal: a rate limiter starts each window at 1 while a member is 
     world.run(16);
   }
   CHECK(stored_cell_bytes(world, 0) < 500);
+}
+
+TEST_CASE("ap renewal: the incarnation of an old copy does not affect the result") {
+  const auto commands = [](Rng& rng, const std::string& tag) {
+    const std::string write = "hset h " + tag + " 1; incr n; set s " + tag + " keepttl";
+    const std::string renew = "expire h 3600; expire n 3600; expire s 3600";
+    const std::array<std::string, 8> all{"",
+                                         "",
+                                         write,
+                                         renew,
+                                         write + "; " + renew,
+                                         "del h n s",
+                                         "persist h; persist n; persist s",
+                                         "expire h 2; expire n 2; expire s 2"};
+    return all.at(rng.below(all.size()));
+  };
+  Rng rng{1};
+  for (int round = 0; round < 400; ++round) {
+    const OldCopyRun run{commands(rng, "a"),
+                         commands(rng, "b"),
+                         commands(rng, "c"),
+                         commands(rng, "d"),
+                         rng.chance(0.5) ? 2 : 3 * kSecondTicks,
+                         rng.chance(0.3)};
+    INFO(run.peers_before, " | ", run.copy_before, " | ", run.peers_after, " | ", run.copy_after,
+         " | ", run.ticks_until_heal, " ", run.restarts);
+    CHECK(run.result(true) == run.result(false));
+  }
 }
 
 TEST_CASE("ap renewal: cluster version 3 writes no marks") {
