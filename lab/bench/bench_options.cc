@@ -22,7 +22,7 @@ constexpr Option kBenchOptions[] = {
     {"op", OptionKind::kText, "OP", "put", "",
      "put, get or mixed; over RESP also set, hset, zadd or incr", "", false, node::kAnyCase},
     {"get-percent", OptionKind::kNumber, "N", "50", "",
-     "percentage of gets in --op=mixed or --app"},
+     "percentage of gets; each --app has its own default"},
     {"consistency", OptionKind::kText, "l|s|LEVELS", "l", "",
      "etcd's linearizable or serializable reads, or Capstan's levels, such as quorum", "", false,
      node::kAnyCase},

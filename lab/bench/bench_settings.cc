@@ -165,7 +165,7 @@ void BenchFlags::read_load() {
   plan_.rate = bounded("rate", compare_ && flags_.has("rate") ? 1 : 0, 10'000'000);
   plan_.keys = bounded("keys", 1, 1'000'000'000);
   plan_.key_bytes = bounded("key-bytes", 1, 60'000);
-  plan_.value_bytes = bounded("value-bytes", 0, 1'500'000);
+  plan_.value_bytes = bounded("value-bytes", flags_.has("app") ? kAppValueBytesMin : 0, 1'500'000);
   plan_.duration = flags_.micros("duration");
   plan_.warmup = flags_.micros("warmup");
   if (plan_.duration <= 0) expect("duration", "a positive duration");
@@ -228,9 +228,7 @@ void BenchFlags::read_app_data(const BenchAppType& app) {
   if (!app.value_bytes) forbid({"value-bytes"}, unused);
   if (!app.expires) forbid({"session-ttl"}, unused);
   if (!flags_.has("get-percent")) plan_.get_percent = app.get_percent.value_or(0);
-  plan_.value_bytes = flags_.has("value-bytes")
-                          ? bounded("value-bytes", kAppValueBytesMin, 1'500'000)
-                          : app.value_bytes.value_or(0);
+  if (!flags_.has("value-bytes")) plan_.value_bytes = app.value_bytes.value_or(0);
   plan_.ttl = flags_.micros("session-ttl");
   if (plan_.ttl < kMillisecond || plan_.ttl > kSecond * 3600 * 24)
     expect("session-ttl", "1ms to 24h");
