@@ -107,6 +107,15 @@ void ExpirySealer::prepare(const std::string& key, const Arrival& arrival,
     hidden = sealed = true;
   }
   if (!arrival.changes_expiry) return;
+  // A sync removes a time that has passed. Its sender may have received any unstable write after
+  // that removal, so its vector does not show what is left to expire.
+  if (is_sync && !incoming && hidden && !sealed && !mutants::removed_time_spares &&
+      has_writes_outside(cells_.table(), key, stability_.context_of(stability_.trimmed()))) {
+    Moment passed = *local;
+    passed.seen = stability_.context_of(causal_.vector());
+    passed.totals = cells_.load(key).value_or(Cell()).counter;
+    if (passed.lease == 0) outlast(key, std::move(passed));
+  }
   if (sealed || has_seal(arrival.times)) merging_seals_.push_back(key);
   if (!arrival.has_new_time || !incoming || incoming->state == Moment::State::kDeleted) return;
   if (incoming->open() && (!can_seal || incoming->ms > now_ms() || incoming->lease != 0)) return;

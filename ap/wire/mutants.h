@@ -81,6 +81,7 @@ CAPSTAN_AP_MUTANT(overtaking_write_expires);  // a half-merged sync leaves an ol
 CAPSTAN_AP_MUTANT(marks_salvaged);                // a rebuilt replica repeats its old marks
 CAPSTAN_AP_MUTANT(persist_collected);  // an old copy can expire a key that has lost its TTL
 CAPSTAN_AP_MUTANT(persist_removes_other_ttl);  // collecting a PERSIST removes a concurrent TTL
+CAPSTAN_AP_MUTANT(removed_time_spares);  // an expired write returns when a sync removes its TTL
 CAPSTAN_AP_MUTANT(old_copy_renewal_seen);  // an expiry counts an old copy's later renewal as seen
 CAPSTAN_AP_MUTANT(old_copy_write_seen);  // or the writes of its next window
 CAPSTAN_AP_MUTANT(lower_incarnation_seen);  // a renewal counts an old copy's later expiry as seen

@@ -145,6 +145,8 @@ TEST_CASE("mutants: every broken rule of the replica is caught") {
       {&mutants::overtaking_write_expires, write_overtakes_expiry_in_sync},
       {&mutants::next_window_overrules, next_window_overtakes_expiry_in_sync},
       {&mutants::old_copy_renewal_seen, old_copy_renews_in_lower_incarnation},
+      {&mutants::old_copy_write_seen, old_copy_writes_in_lower_incarnation},
+      {&mutants::removed_time_spares, removal_of_ttl_meets_expired_field},
       {&mutants::lower_incarnation_seen, old_copy_expires_in_lower_incarnation},
       {&mutants::awaited_key_unsealed, write_follows_awaited_renewal},
       {&mutants::answer_stays_unanswered, two_new_windows_meet},

@@ -395,6 +395,28 @@ inline std::string old_copy_renews_in_lower_incarnation() {
   return got == "a node reads user ann; 5; v" ? "" : got;
 }
 
+inline std::string old_copy_writes_in_lower_incarnation() {
+  for (const bool restarts : {false, true}) {
+    for (const int ticks : {2, 5, 8}) {
+      const OldCopyRun run{
+          .copy_after = "hset h new 1", .ticks_until_heal = ticks, .restarts = restarts};
+      if (std::string got = run.result(true); got != "a node reads new 1; nil; nil") return got;
+    }
+  }
+  return "";
+}
+
+// Node 2 removes the TTL, and then pulls a field that has expired on its peers but is still stored.
+inline std::string removal_of_ttl_meets_expired_field() {
+  for (const int ticks : {0, 2, 4, 8}) {
+    const OldCopyRun run{.peers_before = "hset h late 1; incr n",
+                         .copy_after = "del h n",
+                         .ticks_until_heal = ticks};
+    if (std::string got = run.result(false); got != "a node reads nil; nil; nil") return got;
+  }
+  return "";
+}
+
 // One side persists two values, and the other replaces them. One new TTL ends before the heal.
 inline std::string persist_meets_new_value() {
   EngineWorld world(3);

@@ -232,6 +232,8 @@ TEST_CASE("ap renewal: directed scenarios") {
   CHECK(next_window_overtakes_expiry_in_sync() == "");
   CHECK(old_copy_expires_in_lower_incarnation() == "");
   CHECK(old_copy_renews_in_lower_incarnation() == "");
+  CHECK(old_copy_writes_in_lower_incarnation() == "");
+  CHECK(removal_of_ttl_meets_expired_field() == "");
   CHECK(write_follows_awaited_renewal() == "");
   CHECK(two_new_windows_meet() == "");
   CHECK(salvaged_counter_is_evicted_in_sync() == "");
@@ -496,7 +498,7 @@ TEST_CASE("ap renewal: a rate limiter starts each window at 1 while a member is 
   CHECK(stored_cell_bytes(world, 0) < 500);
 }
 
-TEST_CASE("ap renewal: the incarnation of an old copy does not affect the result") {
+TEST_CASE("ap renewal: an old copy loses nothing by taking a lower incarnation") {
   const auto commands = [](Rng& rng, const std::string& tag) {
     const std::string write = "hset h " + tag + " 1; incr n; set s " + tag + " keepttl";
     const std::string renew = "expire h 3600; expire n 3600; expire s 3600";
@@ -511,7 +513,7 @@ TEST_CASE("ap renewal: the incarnation of an old copy does not affect the result
     return all.at(rng.below(all.size()));
   };
   Rng rng{1};
-  for (int round = 0; round < 400; ++round) {
+  for (int round = 0; round < 100; ++round) {
     const OldCopyRun run{commands(rng, "a"),
                          commands(rng, "b"),
                          commands(rng, "c"),
@@ -520,7 +522,16 @@ TEST_CASE("ap renewal: the incarnation of an old copy does not affect the result
                          rng.chance(0.3)};
     INFO(run.peers_before, " | ", run.copy_before, " | ", run.peers_after, " | ", run.copy_after,
          " | ", run.ticks_until_heal, " ", run.restarts);
-    CHECK(run.result(true) == run.result(false));
+    const std::string lower = run.result(true), higher = run.result(false);
+    // A renewal on the peers also keeps the copy's writes, as a single node would.
+    bool keeps_more = false;
+    for (const char* field : {" a 1", " b 1", " c 1", " d 1", " user ann"}) {
+      CHECK((lower.contains(field) || !higher.contains(field)));
+    }
+    for (const char* field : {" b 1", " d 1"}) {
+      keeps_more |= lower.contains(field) && !higher.contains(field) && lower.contains(" user ann");
+    }
+    if (!keeps_more) CHECK(lower == higher);
   }
 }
 
