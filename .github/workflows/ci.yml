@@ -3,6 +3,7 @@ name: CI
 on:
   push:
     branches: [main]
+    tags: ['**']
   pull_request:
   schedule:
     - cron: '0 3 * * 0'
@@ -13,18 +14,32 @@ permissions:
 
 jobs:
   check:
-    name: ${{ matrix.command }} on Debian ${{ matrix.debian }}
+    name: ${{ matrix.name }} on Debian ${{ matrix.debian }}
     runs-on: ubuntu-24.04
     timeout-minutes: 120
     strategy:
       fail-fast: false
       matrix:
+        # The first three jobs are the checks of .ci/run.
         include:
-          - debian: 12
-            command: ${{ github.event_name == 'schedule' && './run test all' || '.ci/run' }}
-          - debian: 13
+          - name: lint
+            debian: 12
+            preset: ci
+            command: ./run lint
+          - name: tests
+            debian: 12
+            preset: ci
+            command: ${{ github.event_name == 'schedule' && './run test all' || './run test' }}
+          - name: sanitizer
+            debian: 12
+            preset: ci
+            command: ./run test address-unit
+          - name: quick-start
+            debian: 13
+            preset: release
             command: ./run --quick && ./run package
     env:
+      CAPSTAN_PRESET: ${{ matrix.preset }}
       CAPSTAN_EXPECTED_SKIPS: .ci/expected-skips.txt
     container:
       image: debian:${{ matrix.debian }}
@@ -44,5 +59,43 @@ jobs:
       - uses: actions/upload-artifact@v4
         if: failure()
         with:
-          name: test-logs-debian-${{ matrix.debian }}
+          name: test-logs-${{ matrix.name }}
           path: build*/test-logs
+
+  # A tag's package and image are kept as artifacts of the run. Nothing is published.
+  package:
+    if: github.ref_type == 'tag'
+    runs-on: ubuntu-24.04
+    timeout-minutes: 60
+    container: debian:12
+    steps:
+      - uses: actions/checkout@v4
+      - name: Build
+        run: ./run package
+      - name: Install and run
+        run: |
+          apt-get install -y --no-install-recommends ./build/capstan_*.deb
+          capstan version
+      - uses: actions/upload-artifact@v4
+        with:
+          name: package
+          path: build/capstan_*.deb
+          if-no-files-found: error
+
+  image:
+    if: github.ref_type == 'tag'
+    runs-on: ubuntu-24.04
+    timeout-minutes: 60
+    steps:
+      - uses: actions/checkout@v4
+      - name: Build
+        run: docker build -f deploy/Dockerfile -t capstan:local .
+      - name: Run and save
+        run: |
+          docker run --rm capstan:local version
+          docker save -o capstan-image.tar capstan:local
+      - uses: actions/upload-artifact@v4
+        with:
+          name: image
+          path: capstan-image.tar
+          if-no-files-found: error
