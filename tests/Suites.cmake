@@ -223,7 +223,7 @@ capstan_script(deploy/install 10
   COMMAND ${python} ${root}/tests/deploy/install_test.py ${CMAKE_BINARY_DIR})
 capstan_suite(deploy/validate LABELS deploy-tools SECONDS 30 REALTIME 2
   COMMAND ${python} ${root}/tests/deploy/validate.py)
-foreach(name kubernetes patroni redis_libraries redis_loads redis_failover)
+foreach(name kubernetes patroni redis_libraries redis_loads redis_failover twemproxy)
   capstan_suite(apps/${name} SECONDS 180 REALTIME 2
     COMMAND ${python} ${root}/tests/apps/${name}_test.py ${program})
 endforeach()

@@ -113,6 +113,13 @@ fetch_patroni() {
     patroni python3-etcd "postgresql-$major" "postgresql-client-$major" && unpack_archives
 }
 
+# Unpacks twemproxy, HAProxy and those of their dependencies that the system lacks.
+fetch_proxies() {
+  private apt-get update &&
+    private apt-get install -y --download-only --reinstall --no-install-recommends \
+      nutcracker haproxy && unpack_archives
+}
+
 # micromamba registers each environment under HOME, so it gets a temporary one.
 fetch_kubernetes() {
   HOME=$PWD/scratch micromamba create -y --root-prefix "$PWD/scratch/root" \
@@ -152,6 +159,7 @@ for list; do
       install_npm_modules tests/apps/redis build/redis-apps || unavailable 'the Redis libraries'
       download build/etcd35 fetch_etcd trixie || unavailable 'etcd 3.5 from Debian 13'
       download build/patroni fetch_patroni || unavailable 'Patroni and PostgreSQL'
+      download build/proxies fetch_proxies || unavailable 'twemproxy and HAProxy'
       if [ -e build/kubernetes ] || command -v micromamba >/dev/null; then
         download build/kubernetes fetch_kubernetes || unavailable kube-apiserver
       else

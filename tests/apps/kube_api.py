@@ -20,7 +20,7 @@ class ApiError(Refused):
 class ApiServer(Server):
     """Secrets bypass the watch cache, so each of their lists and watches reaches the store."""
 
-    def __init__(self, directory, store_addresses):
+    def __init__(self, directory, store_addresses, flags=()):
         self.port, self._token = free_port(), secrets.token_hex()
         self._tls = None
         (directory / "tokens.csv").write_text(f"{self._token},test,test,system:masters\n")
@@ -33,7 +33,8 @@ class ApiServer(Server):
             "--endpoint-reconciler-type=none", "--cert-dir=.", "--token-auth-file=tokens.csv",
             "--service-cluster-ip-range=10.96.0.0/24", "--service-account-issuer=test",
             "--service-account-key-file=accounts.key",
-            "--service-account-signing-key-file=accounts.key", "--watch-cache-sizes=secrets#0"])
+            "--service-account-signing-key-file=accounts.key", "--watch-cache-sizes=secrets#0",
+            *flags])
 
     def wait_ready(self):
         def ready():

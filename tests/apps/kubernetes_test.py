@@ -1,8 +1,13 @@
-"""kube-apiserver moves from etcd 3.5 to three CP nodes, runs through faults, and moves back."""
+"""kube-apiserver moves from etcd 3.5 to three CP nodes, runs through faults, and moves back.
+
+It also divides its resources between two clusters, with the flags of docs/sharding.md.
+"""
 
 import contextlib
 import functools
 import json
+import re
+import shlex
 import time
 
 from programs import RAFT_TIMINGS, Server, downloaded, run
@@ -11,6 +16,7 @@ from cluster import (HOST, Cluster, assert_equal, case, eventually_equal, free_p
 from kube_api import ApiError, ApiServer
 from kube_model import (GONE, WATCH_FORMS, History, Lister, Loop, Resource, Watcher, state_of,
                         version_of)
+from shards import blocks, two_shards
 
 NAMESPACE = "/api/v1/namespaces/test"
 RESOURCES = [Resource(f"{NAMESPACE}/configmaps", "v1", "ConfigMap"),
@@ -299,6 +305,68 @@ def migrates_from_etcd_survives_faults_and_migrates_back():
                 check_marks(api, marks)
                 assert_equal(event_names(api), new_events)
                 check_workload("back on etcd", api, histories)
+
+
+def stored(shard, resource):
+    keys = shard.leader().redis("KEYS", f"/registry/{resource}/test/*")
+    return {key.rsplit("/", 1)[1] for key in keys}
+
+
+def check_leader_kill(api, shard, history):
+    def await_writes():
+        target = len(history.events) + 10
+        wait_until(lambda: len(history.events) >= target, "further writes")
+
+    with Watcher(api, history, "after a list") as watcher:
+        with Loop(functools.partial(history.advance, api), pause=0.2), \
+                Lister(api, history) as lister:
+            await_writes()
+            kill_leader(shard, await_writes)
+            await_writes()
+        watcher.check()
+    lister.check()
+    history.check_list(api)
+
+
+@case
+def overrides_divide_resources_and_survive_leader_kills():
+    servers, override = shlex.split(*blocks("text"))
+    addresses = re.findall("http://([^,]+)", servers)
+    config_maps, widgets, secrets = histories = [History(resource) for resource in RESOURCES]
+    with two_shards("cp") as (first, second):
+        with ApiServer(first.directory, addresses) as api:
+            fill(api, [])
+            old_events = create_events(api, "old")
+
+        urls = override.partition("#")[2]
+        overrides = f"{override},/configmaps#{urls},example.com/widgets#{urls}"
+        with ApiServer(first.directory, addresses, [overrides]) as api:
+            wait_serving(api, histories)
+            new_events = create_events(api, "new")
+            assert_equal(event_names(api), new_events)
+            assert_equal(stored(first, "events"), old_events)
+            assert_equal(stored(second, "events"), new_events)
+
+            for history, resource, home, other in [(config_maps, "configmaps", second, first),
+                                                   (widgets, "example.com/widgets", first, second),
+                                                   (secrets, "secrets", first, second)]:
+                history.advance(api)
+                check_leader_kill(api, home, history)
+                assert_equal(stored(home, resource), {name for name, _ in history.states[-1]})
+                assert_equal(stored(other, resource), set())
+
+            second.kill()
+            for history in (widgets, secrets):
+                history.advance(api)
+                history.check_list(api)
+            try:
+                api.call("GET", "/readyz", decode=bytes)
+            except ApiError as error:
+                assert "[-]etcd-override" in str(error), error
+            else:
+                raise AssertionError("kube-apiserver is ready without its second cluster")
+            second.start()
+            assert_equal(wait_until(lambda: event_names(api), "the Events"), new_events)
 
 
 if __name__ == "__main__":
