@@ -3,10 +3,11 @@
 import itertools
 import json
 import re
+import subprocess
 import tarfile
 
 from cluster import (DEFAULT_AP, DEFAULT_CP, MODES, NEWEST_VERSION, ROOT_LOGIN, assert_equal,
-                     cluster_case, eventually_equal, main)
+                     cluster_case, eventually_equal, main, wait_until)
 from data_types import DATA_TYPES, command
 from make_fixtures import OTHER_MODE, RUN_GENERATIONS, archive_path, backup_name, run_entries
 from model import Model
@@ -58,6 +59,40 @@ def cluster_opens(cluster, mode, release):
     check_whole_and_writable(cluster, unpack(release, mode, cluster))
     for node in cluster.nodes:
         assert_equal(node.status()["lifecycle"]["founding_id"], cluster.founding_id)
+
+
+def elements_with_history(node):
+    """Counts the element rows of a stopped node that have the old layout (cp/state/now_row.h)."""
+    count = 0
+    for database in "a.1", "b.1":
+        dump = subprocess.run(["mdb_dump", "-n", "-s", database, node.data / "base.lmdb"],
+                              capture_output=True, text=True).stdout
+        fields = [bytes.fromhex(line) for line in dump.splitlines() if line.startswith(" ")]
+        for key, record in zip(fields[::2], fields[1::2]):
+            row = record[4 if len(key) <= 480 else 8 + int.from_bytes(record[4:8], "little"):]
+            count += key.startswith(b"\xff\xff") and (row[0] != 0 or row[1] % 2 == 0)
+    return count
+
+
+@cluster_case(RELEASES, on="cp", all_placements=True, start=False)
+def conversion_outlasts_kills_and_leaves_one_layout(cluster, release):
+    model = unpack(release, "cp", cluster)
+    assert elements_with_history(cluster.nodes[0]) > 0
+    cluster.start()
+    wait_for_newest_version(cluster)
+    cluster.crash_and_restart()  # the conversion has begun
+    model.verify(cluster)
+    wait_until(lambda: any("elements_converted" in x.log() for x in cluster.nodes), "a conversion")
+    cluster.crash_and_restart()  # the old rows are being removed
+
+    def is_converted():
+        cluster.start()
+        model.verify(cluster)
+        cluster.checkpoint()
+        cluster.kill()
+        return not any(map(elements_with_history, cluster.nodes))
+
+    wait_until(is_converted, "one layout")
 
 
 @cluster_case(MODES, RELEASES, all_placements=True, start=False)
