@@ -7,9 +7,13 @@
 //     vector    a.1:40  a.2:7  a.3:5  b.2:9     b.1 may have writes that have not arrived
 //     context                  a.3:5  b.0:1  b.2:9
 //
-// Invariant: a context covers exactly the writes that its vector covers. A write of an incarnation
-// proves nothing about the earlier ones. It can overtake them during a sync, and a node that starts
-// from an old copy lacks them itself.
+// Invariant: of the writes that its writer knows of, a context covers exactly those that its vector
+// covers. A write of an incarnation proves nothing about the earlier ones. It can overtake them
+// during a sync, and a node that starts from an old copy lacks them itself.
+//
+// An old copy can later write in an omitted incarnation, which existing contexts then cover. It
+// therefore repeats its renewals (ap/replica/timestamp_repair.h). A concurrent renewal on another
+// node keeps the copy's other writes, although it has not seen them.
 #pragma once
 
 #include <algorithm>
