@@ -96,8 +96,8 @@ inline std::string pipelines_keep_their_order(PipelineFault fault, std::uint64_t
   }
   Rng rng(seed);
   if (fault == kForwardsAreLost) {
-    world.cluster.net->drop = [lost = Rng(seed)](int, int, const auto& message) mutable {
-      return is_forward(message) && lost.chance(0.01);
+    world.cluster.net->drop = [sent = seed](int, int, const auto& message) mutable {
+      return is_forward(message) && ++sent % 100 == 30;
     };
   }
   for (int step = 0; step < kSteps; ++step) {

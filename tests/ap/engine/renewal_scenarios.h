@@ -350,8 +350,8 @@ inline std::string old_copy_expires_in_lower_incarnation() {
 // run commands before and after the old deadline.
 struct OldCopyRun {
   std::string peers_before = {}, copy_before = {}, peers_after = {}, copy_after = {};
-  int ticks_until_heal = 3 * kSecondTicks;
-  bool restarts = false;  // the copy, above the later start
+  int ticks_until_heal = 10 * kSecondTicks;  // the peers have then freed the expired values
+  bool restarts = false;                     // the copy, above the later start
 
   // Returns the final state.
   std::string result(bool is_below_later_start) const {

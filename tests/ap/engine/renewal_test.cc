@@ -518,7 +518,7 @@ TEST_CASE("ap renewal: an old copy loses nothing by taking a lower incarnation")
                          commands(rng, "b"),
                          commands(rng, "c"),
                          commands(rng, "d"),
-                         rng.chance(0.5) ? 2 : 3 * kSecondTicks,
+                         rng.chance(0.5) ? 2 : 10 * kSecondTicks,
                          rng.chance(0.3)};
     INFO(run.peers_before, " | ", run.copy_before, " | ", run.peers_after, " | ", run.copy_after,
          " | ", run.ticks_until_heal, " ", run.restarts);
