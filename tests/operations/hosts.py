@@ -12,6 +12,7 @@ with the test.
 """
 
 import contextlib
+import ctypes
 import json
 import os
 import re
@@ -73,6 +74,7 @@ def hardware_address(number):
 class Host:
     def __init__(self, network, number):
         self.network, self.name, self.ip = network, f"n{number}", f"10.0.0.{number}"
+        self.number = number
         self.home = network.directory / self.name
         self.settings = {}
         self._namespaces = network.cleanup.enter_context(
@@ -101,9 +103,20 @@ class Host:
             self.write(empty, "")
         self.resolve(self.network.names)
         (self.home / "bin").mkdir()
-        (self.home / "bin/capstan").symlink_to(options.program)
+        self.install_program(options.program)
         for tool in ("chown", "journalctl", "scp", "sudo", "systemctl"):
             (self.home / "bin" / tool).symlink_to(ROOT / "tests/pages/machine")
+
+    def install_program(self, program):
+        """Replaces the executable. A running node keeps the old one."""
+        (self.home / "bin/capstan").unlink(missing_ok=True)
+        (self.home / "bin/capstan").symlink_to(program)
+
+    def enter_network(self):
+        """Moves this thread, and those that it starts, to the host's network. This needs root."""
+        with open(f"{self._namespaces.path}/net") as namespace:
+            if ctypes.CDLL(None, use_errno=True).setns(namespace.fileno(), 0) != 0:
+                raise OSError(ctypes.get_errno(), f"cannot enter the network of {self}")
 
     @staticmethod
     def _relative(text):
@@ -158,6 +171,12 @@ class Host:
 
     def power_on(self):
         self.network.switch.sh(f"ip link set {self} master bridge0")
+
+    def drop_packets_to(self, *hosts):
+        """Silently drops the packets to exactly these hosts, by giving them an unused address."""
+        self.sh(" && ".join(f"ip neighbour replace {host.ip} dev eth0 lladdr "
+                            f"{hardware_address(0 if host in hosts else host.number)}"
+                            for host in self.network.hosts.values()))
 
     def delay(self, seconds):
         """Delays each packet from and to this host."""

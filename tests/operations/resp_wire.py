@@ -15,8 +15,10 @@ _AGGREGATES = {b"*": 1, b"~": 1, b">": 1, b"%": 2}  # replies for each counted i
 class Connection:
     """A reply is (type byte, value). The value is bytes, a list of replies, or None for a null."""
 
-    def __init__(self, port):
-        self._socket = socket.create_connection((HOST, port), DEADLINE)
+    def __init__(self, port, host=HOST, tls=None, timeout=DEADLINE):
+        self._socket = socket.create_connection((host, port), timeout)
+        if tls:
+            self._socket = tls.wrap_socket(self._socket, server_hostname=host)
         self._socket.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
         self._input = self._socket.makefile("rb")
 
