@@ -6,13 +6,15 @@ Type checkers ignore tests/. The last line is "N passed, N failed, N skipped".
 import argparse
 import os
 import re
+import shutil
 import subprocess
 import sys
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
 from pathlib import Path
 
-from new_files import new_files
+from lint_cache import LintCache
+from new_files import git, new_files
 from suite_result import Counts
 
 ROOT = Path(__file__).resolve().parent.parent
@@ -105,10 +107,23 @@ def is_about_other_files(output: str, command: list[str]) -> bool:
     return 0 < len(located) == output.count("error TS") and not set(located) & set(command)
 
 
-def check(command: list[str]) -> Counts:
+def open_cache() -> LintCache | None:
+    """Without dpkg, a change of the tools or of the system headers would go unnoticed."""
+    if not shutil.which("dpkg-query") or not (ROOT / ".git").exists():
+        return None
+    project = git(ROOT, "ls-files", "-z", "--cached", "--others", "--exclude-standard")
+    packages = subprocess.check_output(["dpkg-query", "-W", "*clang*", "*-dev"], text=True)
+    return LintCache(ROOT, ROOT / "build/lint-results", project, packages)
+
+
+def check(command: list[str], passed: Path | None) -> Counts:
+    if passed and passed.exists():
+        return Counts(passed=1)
     result = subprocess.run(command, cwd=ROOT, env=os.environ | {"NODE_PATH": str(ROOT / NPM)},
                             text=True, stdout=subprocess.PIPE, stderr=subprocess.STDOUT)
     if result.returncode == 0 or is_about_other_files(result.stdout, command):
+        if passed:
+            passed.touch()
         return Counts(passed=1)
     print(f"FAILED: {' '.join(command)}\n{result.stdout}", flush=True)
     return Counts(failed=1)
@@ -132,8 +147,11 @@ def main() -> int:
     configure = ["sh", "tools/build.sh", "lint", "build-lint", "capstan_generated"]
     if "c++" in languages and subprocess.call(configure, cwd=ROOT) != 0:
         return 2
+    commands, cache = commands_for(files), open_cache()
+    entries = [cache.entry(command) if cache and command[0].startswith("clang-tidy") else None
+               for command in commands]
     with ThreadPoolExecutor(os.cpu_count()) as pool:
-        total = sum(pool.map(check, commands_for(files)), Counts())
+        total = sum(pool.map(check, commands, entries), Counts())
     print(total)
     return 1 if total.failed else 0
 

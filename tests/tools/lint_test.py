@@ -7,6 +7,7 @@ from pathlib import Path
 
 sys.path.insert(0, str(Path(__file__).resolve().parents[2] / "tools"))
 from lint import commands_for, is_about_other_files, tidy_units  # noqa: E402
+from lint_cache import LintCache  # noqa: E402
 from new_files import git, new_files  # noqa: E402
 
 
@@ -48,6 +49,35 @@ class NewFilesTest(unittest.TestCase):
         git(self.root, "mv", "a.cc", "b.cc")
         self.commit()
         self.assertEqual(new_files(self.root, self.base), ["b.cc"])
+
+
+class CacheTest(unittest.TestCase):
+    INPUTS = {"a/main.cc": '#include "b/direct.h"\n#include <vector>\n',
+              "a/other.cc": '#if X\n#  include "beside.h"\n#endif\n', "a/beside.h": "",
+              "b/direct.h": '#include "b/nested.h"\n', "b/nested.h": '#include "b/direct.h"\n',
+              ".clang-tidy": "", "a/CMakeLists.txt": "", "cmake/Options.cmake": "", "b/x.proto": ""}
+    UNRELATED = {"b/unused.h": "", "README.md": ""}
+
+    def setUp(self):
+        self.root = Path(self.enterContext(tempfile.TemporaryDirectory())).resolve()
+        for name, text in (self.INPUTS | self.UNRELATED).items():
+            (self.root / name).parent.mkdir(exist_ok=True)
+            (self.root / name).write_text(text)
+
+    def entry(self, *flags, packages="clang 1"):
+        cache = LintCache(self.root, self.root / "cache", self.INPUTS | self.UNRELATED, packages)
+        return cache.entry(["tidy", "a/main.cc", f"--extra-arg=-include{self.root}/a/other.cc",
+                            *flags])
+
+    def test_only_a_changed_input_invalidates_a_result(self):
+        for name, text in (self.INPUTS | self.UNRELATED).items():
+            with self.subTest(name):
+                before = self.entry()
+                (self.root / name).write_text(text + "\n")
+                self.assertEqual(self.entry() != before, name in self.INPUTS)
+
+    def test_flags_and_packages_are_inputs(self):
+        self.assertEqual(len({self.entry(), self.entry("-x"), self.entry(packages="clang 2")}), 3)
 
 
 class ToolsTest(unittest.TestCase):
