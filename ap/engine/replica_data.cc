@@ -6,6 +6,7 @@
 #include <string>
 #include <vector>
 
+#include "ap/wire/mutants.h"
 #include "core/util/sliced_task.h"
 
 namespace capstan::ap {
@@ -56,11 +57,14 @@ void ReplicaData::give(const std::string& key, std::int64_t ms, std::int64_t lea
   if (!done_.wrote) wrote(dot);  // otherwise the client gets the ID of its own write
 }
 
-// During a sync, the context includes the writes of the peer that have only partly arrived.
+// During a sync, the context includes the writes of the peer that have only partly arrived. It
+// omits no incarnation, because an isolated old copy may be writing in an early one.
 void ReplicaData::remove_later(const std::string& key) {
   if (has(key)) erase(key);
   Moment deletion{.ms = now(), .content = {}, .state = Moment::State::kDeleted};
-  deletion.seen = replica_.shown_context();
+  const VersionVector seen = replica_.shown();
+  deletion.seen = mutants::deletion_covers_old_copy ? replica_.shown_context()
+                                                    : ExpiryContext::of(seen, seen, {});
   wrote(replica_.assign(expiry_name(key), encode_moment(deletion)));
   done_.deleted.push_back(key);
 }

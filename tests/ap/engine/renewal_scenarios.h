@@ -406,6 +406,18 @@ inline std::string old_copy_writes_in_lower_incarnation() {
   return "";
 }
 
+// The peers are still removing the fields of a deleted hash when the old copy's field arrives.
+inline std::string old_copy_meets_large_delete() {
+  std::string fill = "persist h; hset h";
+  for (int field = 0; field < 10'000; ++field) fill += " f" + std::to_string(field) + " v";
+  const OldCopyRun run{.peers_before = fill,
+                       .copy_before = "persist h; hset h new 1",
+                       .peers_after = "del h",
+                       .ticks_until_heal = 0};
+  const std::string got = run.result(true);
+  return got == "a node reads new 1; nil; nil" ? "" : got;
+}
+
 // Node 2 removes the TTL, and then pulls a field that has expired on its peers but is still stored.
 inline std::string removal_of_ttl_meets_expired_field() {
   for (const int ticks : {0, 2, 4, 8}) {

@@ -233,6 +233,7 @@ TEST_CASE("ap renewal: directed scenarios") {
   CHECK(old_copy_expires_in_lower_incarnation() == "");
   CHECK(old_copy_renews_in_lower_incarnation() == "");
   CHECK(old_copy_writes_in_lower_incarnation() == "");
+  CHECK(old_copy_meets_large_delete() == "");
   CHECK(removal_of_ttl_meets_expired_field() == "");
   CHECK(write_follows_awaited_renewal() == "");
   CHECK(two_new_windows_meet() == "");
