@@ -95,6 +95,7 @@ enum class Mutant {
   kFailedBarrierConfirms = 132,      // a pipelined read runs without a quorum
   kWritePassesUndecided = 133,       // a new leader gets pipelined writes out of order
   kForwardOvertakes = 134,           // a pipelined write runs before one that the link has dropped
+  kOrphanTtlReturns = 135,           // a merged TTL is set again after PERSIST and a compaction
 };
 
 struct Mutants {

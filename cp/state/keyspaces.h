@@ -112,6 +112,7 @@ class Keyspaces {
   // carries it as its batch, and applies only if it is still the same.
   std::uint64_t orphans_version() const;
   const OrphanExpiry& orphan_expiry() const { return orphans_.expiry(); }
+  OrphanExpiry& orphan_expiry() { return orphans_.expiry(); }
   const OrphanStore& orphans() const { return orphans_; }
   const ConflictArchive& conflicts() const { return conflicts_; }
 

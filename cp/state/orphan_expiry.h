@@ -58,6 +58,8 @@ class OrphanExpiry {
   std::vector<Orphan> take_skipped();
   // Call this after the command. `finished`: the keyspace has no more orphans that can be merged.
   void after_merge(const KeyspaceRule& rule, bool finished);
+  // Call this before a compaction, which erases the evidence that a client has removed a TTL.
+  void before_compaction() { store(); }
   void load();
 
   // The TTLs that are merged but not set yet, as transactions and as orphans without a member.

@@ -57,6 +57,7 @@ class OrphanStore {
     return expiry_.changed_since(key, counters(rule).switched_at);
   }
   const OrphanExpiry& expiry() const { return expiry_; }
+  OrphanExpiry& expiry() { return expiry_; }
 
   // kOrphans lists as many as fit, after the TTLs that are being merged.
   // A merge or drop lists the first that the next one would take.

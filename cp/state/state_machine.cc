@@ -345,6 +345,7 @@ void StateMachine::apply_body(const Command& command, Term term, const Answerer*
       [&](const DeleteRangeRequest&) { budgeted(); },
       [&](const TxnRequest&) { budgeted(); },
       [&](const CompactRequest& compact) {
+        if (!Mutants::on(Mutant::kOrphanTtlReturns)) keyspaces_.orphan_expiry().before_compaction();
         if (!(out.refusal = mvcc_.compact(compact.revision))) out.body = CompactResult{};
       },
       [&](const AlarmRequest& alarm) {
