@@ -810,6 +810,7 @@ std::set<std::string> Engine::take_changed() {
 void Engine::follow_rules(const std::vector<std::string>& fenced,
                           const std::vector<std::string>& parted, std::vector<MemberId> excluded) {
   state_->fenced.assign(fenced);
+  state_->replica.set_excluded(excluded);
   state_->quorums.set_excluded(std::move(excluded));
   if (!state_->parted.assign(parted)) return;
   if (!state_->parted.covers_all()) return state_->recheck_watches();

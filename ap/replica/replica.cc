@@ -53,7 +53,7 @@ void Replica::tick() {
   if (cluster_version() >= ClusterVersion::k4 && !client_.paused()) conflicts_.tick();
   const bool collects = ticks_ % kCollectTicks == 0 || tombstones() > kTombstoneBacklog;
   if (collects && !server_.serves_full_sync() && !awaits_member_list(peers_, options_.member)) {
-    stability_.collect(withholds_writes());
+    stability_.collect(withholds_writes() || !excluded_.empty());
   }
   if (ticks_ % kListRetiredTicks == 0) stability_.list_retired();
 }
@@ -279,6 +279,7 @@ Beat Replica::beat(MemberId to) const {
   out.clock = trusted_stamp();
   out.time = all_durable ? wall() : durable.time;
   out.keeps_back = all_durable ? withholds_writes() : durable.keeps_back;
+  out.keeps_back |= std::ranges::count(excluded_, to) > 0 && !mutants::excluded_member_collects;
   out.forgotten = durable.forgotten;
   out.exposed = exposed_.sound_actor() != actor();
   out.group = durable.group;

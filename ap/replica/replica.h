@@ -205,6 +205,10 @@ class Replica {
   bool filling() const { return rebuild_.filling(); }
   void end_filling() { rebuild_.end_filling(); }
   bool keeps_back() const { return rebuild_.has_salvage(); }
+  // A mode switch leaves out these members. Each reports its deletes from its tombstones, so it
+  // must keep those that reach this replica after the cutover. This replica keeps its own too,
+  // because a full sync would pass their collection on.
+  void set_excluded(std::vector<MemberId> members) { excluded_ = std::move(members); }
   // Until this is true, the data directory could be an old copy.
   bool knows_itself() const { return rebuild_.has_own_history(); }
   const SyncBytes& sync_bytes() const { return journal_.sync_bytes(); }
@@ -309,6 +313,7 @@ class Replica {
   SyncServer server_{options_, rng_,       journal_, causal_, cells_,
                      exposed_, stability_, writer_,  stage_};
   Dot last_answer_;
+  std::vector<MemberId> excluded_;
 };
 
 }  // namespace capstan::ap

@@ -95,6 +95,7 @@ CAPSTAN_AP_MUTANT(contents_left_behind);  // a member hands over a renewal witho
 CAPSTAN_AP_MUTANT(suspension_salvaged);  // a suspended TTL returns and is never resumed
 CAPSTAN_AP_MUTANT(late_time_outlasted);  // expired contents take the TTL of a concurrent window
 
+CAPSTAN_AP_MUTANT(excluded_member_collects);  // it drops a tombstone before its orphan report
 CAPSTAN_AP_MUTANT(lone_joiner_collects);  // it garbage-collects before it knows the members
 CAPSTAN_AP_MUTANT(displaced_actor_kept);  // a running peer stays refused after another disk's beat
 

@@ -236,7 +236,9 @@ void KeyspaceGroups::tell_rules() {
     }
     engine->follow_rules(fenced, parted, rule.fenced ? rule.without : std::vector<MemberId>());
   }
-  if (own_ != nullptr && !all.front().is_founding()) own_->follow_rules({""}, {""});
+  if (own_ == nullptr || all.front().is_founding()) return;
+  const bool awaits_orphans = all.front().mode == Mode::kCp && all.front().proof.from == Epoch{1};
+  own_->follow_rules({""}, {""}, awaits_orphans ? all.front().without : std::vector<MemberId>());
 }
 
 // Of what is over, once nobody waits for an answer of it any more.

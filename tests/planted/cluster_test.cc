@@ -36,6 +36,14 @@ void check_scenario_catches(bool& mutant, const std::function<std::string()>& sc
   mutant = false;
 }
 
+void check_scenario_catches(cp::Mutant mutant, const std::function<std::string()>& scenario) {
+  CAPTURE(static_cast<int>(mutant));
+  CHECK(scenario() == "");
+  cp::Mutants::set(static_cast<int>(mutant));
+  CHECK(scenario() != "");
+  cp::Mutants::set(0);
+}
+
 TEST_CASE("cluster mutants: a batch of CP reads needs a read round") {
   check_scenario_catches(node::mutants::batch_read_unconfirmed, []() -> std::string {
     QuietCluster world(Mode::kCp);
@@ -252,21 +260,15 @@ TEST_CASE("cluster mutants: a request waits for its cold rows, in order") {
 }
 
 TEST_CASE("cluster mutants: a CP pipeline keeps its order") {
-  const auto check_catches = [](cp::Mutant mutant, const std::function<std::string()>& scenario) {
-    CAPTURE(static_cast<int>(mutant));
-    CHECK(scenario() == "");
-    cp::Mutants::set(static_cast<int>(mutant));
-    CHECK(scenario() != "");
-    cp::Mutants::set(0);
-  };
-  check_catches(cp::Mutant::kReadPassesWrite, pipelined_write_is_lost);
-  check_catches(cp::Mutant::kFailedBarrierConfirms, pipelined_read_is_isolated);
-  check_catches(cp::Mutant::kWritePassesRead,
-                [] { return pipelines_keep_their_order(PipelineFault::kNone); });
-  check_catches(cp::Mutant::kForwardOvertakes,
-                [] { return pipelines_keep_their_order(PipelineFault::kForwardsAreLost); });
-  check_catches(cp::Mutant::kWritePassesUndecided,
-                [] { return pipelines_keep_their_order(PipelineFault::kLeaderCrashes); });
+  check_scenario_catches(cp::Mutant::kReadPassesWrite, pipelined_write_is_lost);
+  check_scenario_catches(cp::Mutant::kFailedBarrierConfirms, pipelined_read_is_isolated);
+  check_scenario_catches(cp::Mutant::kWritePassesRead,
+                         [] { return pipelines_keep_their_order(PipelineFault::kNone); });
+  check_scenario_catches(cp::Mutant::kForwardOvertakes, [] {
+    return pipelines_keep_their_order(PipelineFault::kForwardsAreLost);
+  });
+  check_scenario_catches(cp::Mutant::kWritePassesUndecided,
+                         [] { return pipelines_keep_their_order(PipelineFault::kLeaderCrashes); });
 }
 
 TEST_CASE("cluster mutants: a write waits for its decision") {
@@ -298,6 +300,14 @@ TEST_CASE("cluster mutants: a switch preserves orphaned TTLs and request IDs") {
   check_scenario_catches(node::mutants::cutover_before_orphan_ttl, orphan_is_merged_at_cutover);
   check_scenario_catches(node::mutants::request_ids_move_late,
                          [] { return retries_cross_switch(Mode::kCp, "k/"); });
+}
+
+TEST_CASE("cluster mutants: garbage collection loses no orphaned delete and no PERSIST") {
+  for (const Mode mode : {Mode::kCp, Mode::kAp}) {
+    check_scenario_catches(ap::mutants::excluded_member_collects,
+                           [=] { return excluded_delete_is_replicated(mode, mode == Mode::kCp); });
+  }
+  check_scenario_catches(cp::Mutant::kOrphanTtlReturns, merged_orphan_is_persisted);
 }
 
 TEST_CASE("cluster mutants: orphans do no harm to an inner keyspace") {

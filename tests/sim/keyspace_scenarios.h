@@ -294,6 +294,74 @@ inline std::string excluded_member_changes_orphan(bool persists) {
   return is_listed || !world.has_key(leader, "k/a") ? "" : "the delete is lost";
 }
 
+// The delete of an excluded member reaches every replica, but too late for the cutover. Gossip then
+// runs for a while before the member learns of the switch. `stalls`: so do all members.
+inline std::string excluded_delete_is_replicated(Mode mode, bool stalls) {
+  using enum KeyspaceRequest::Action;
+  QuietCluster world(mode);
+  const std::string prefix = mode == Mode::kAp ? "" : "k/", key = prefix + "a";
+  REQUIRE(world.insist(0, QuietCluster::change(kCreate, "k/", Mode::kAp)));
+  REQUIRE(world.reaches_mode(0, "k/", Mode::kAp));
+  REQUIRE(world.insist(0, PutRequest{.key = key, .value = "v"}));
+  world.cluster.wait(3 * kSecond);
+  const int leader = world.leader(), writer = (leader + 1) % 3;
+  REQUIRE(leader >= 0);
+  bool gossips = false;
+  world.cluster.net->drop = [&](int from, int to, const node::PeerMessage& message) {
+    if (!std::holds_alternative<cp::Message>(message)) {
+      return !gossips && from == writer && QuietCluster::carries_ap_writes(message);
+    }
+    const KeyspaceRule& rule = world.log(leader)->keyspaces().rules().of(key);
+    return to == writer || (stalls && rule.fenced && rule.copies.size() == 2);
+  };
+  REQUIRE(world.insist(writer, DeleteRangeRequest{.range = {key, ""}}));
+  KeyspaceRequest to_cp = QuietCluster::change(kSwitch, prefix, Mode::kCp);
+  to_cp.rule.without = {world.cluster.node(writer).id()};
+  REQUIRE(world.insist(leader, to_cp));
+  world.cluster.wait(kSecond);
+  gossips = true;
+  world.cluster.wait(8 * kSecond);
+  stalls = false;
+  REQUIRE(world.reaches_mode(leader, prefix, Mode::kCp));
+  REQUIRE(world.has_key(leader, key));
+  world.cluster.net->drop = nullptr;
+  world.cluster.wait(3 * kSecond);
+  world.cluster.ask(leader, QuietCluster::change(kMergeOrphans, prefix, Mode::kCp), kSecond);
+  return world.has_key(leader, key) ? "the delete is lost" : "";
+}
+
+// A client removes the TTL of a merged orphan. Each member restarts after a compaction.
+inline std::string merged_orphan_is_persisted() {
+  using enum KeyspaceRequest::Action;
+  QuietCluster world(Mode::kCp);
+  REQUIRE(world.insist(0, QuietCluster::change(kCreate, "k/", Mode::kAp)));
+  REQUIRE(world.reaches_mode(0, "k/", Mode::kAp));
+  world.cluster.wait(2 * kSecond);
+  const int leader = world.leader(), writer = (leader + 1) % 3;
+  REQUIRE(leader >= 0);
+  world.cluster.net->drop = [](int, int, const node::PeerMessage& message) {
+    return QuietCluster::carries_ap_writes(message);
+  };
+  REQUIRE(world.insist(writer, redis_command({"set", "k/a", "v", "px", "20000"})));
+  KeyspaceRequest to_cp = QuietCluster::change(kSwitch, "k/", Mode::kCp);
+  to_cp.rule.without = {world.cluster.node(writer).id()};
+  REQUIRE(world.insist(leader, to_cp));
+  world.cluster.wait(2 * kSecond);
+  REQUIRE(world.insist(leader, QuietCluster::change(kMergeOrphans, "k/", Mode::kCp)));
+  world.cluster.wait(kSecond);
+  REQUIRE(world.log(leader)->mvcc().moments().any());
+  REQUIRE(world.insist(leader, redis_command({"persist", "k/a"})));
+  const auto revision = static_cast<std::int64_t>(world.log(leader)->mvcc().revision().value);
+  REQUIRE(world.insist(leader, CompactRequest{.revision = revision}));
+  for (int node = 0; node < 3; ++node) {
+    world.cluster.wait(2 * kSecond);
+    world.cluster.node(node).crash(false);
+    world.cluster.node(node).start();
+  }
+  world.cluster.wait(20 * kSecond);
+  return world.has_key(leader, "k/a") ? "" : "the persisted key has expired";
+}
+
 // Additions to remove-wins sets are concurrent with a removal and a clear. A switch excludes their
 // writer, or else begins before the leader has received the removals.
 inline std::string removals_cross_switch(bool excludes) {

@@ -93,6 +93,16 @@ TEST_CASE("keyspaces: every member logs the additions that lose during a switch"
   CHECK(additions_lose_during_switch("k/") == "");
 }
 
+TEST_CASE("keyspaces: an excluded member reports a delete that every replica has received") {
+  CHECK(excluded_delete_is_replicated(Mode::kCp, true) == "");
+  CHECK(excluded_delete_is_replicated(Mode::kAp, true) == "");
+  CHECK(excluded_delete_is_replicated(Mode::kAp, false) == "");
+}
+
+TEST_CASE("keyspaces: the TTL of a merged orphan is set only once") {
+  CHECK(merged_orphan_is_persisted() == "");
+}
+
 TEST_CASE("keyspaces: no read returns an orphan that expired before its merge") {
   CHECK(expired_orphan_is_merged(false) == "");
   CHECK(expired_orphan_is_merged(true) == "");
