@@ -1,0 +1,149 @@
+"""Divides a soak test into phases. Each runs all loads, and ends with an audit of every node."""
+
+import collections
+import itertools
+import json
+import random
+import time
+
+import applications
+import procedures
+import trend
+from clients import LONG_TTL_MS, SHORT_TTL_MS, Clients
+from write_model import OK_LOCAL, OUTCOMES
+
+PHASE_SECONDS, OUTAGE_SECONDS, SAMPLE_SECONDS = 45, (16, 24), 5
+TREND_SECONDS_MIN = 480  # each quarter then covers four checkpoints and compactions
+PARTITIONS = [procedures.isolate, procedures.cut_one_link]
+FAULTS = [procedures.kill, procedures.kill_all, procedures.replace_disk, *PARTITIONS]
+
+
+class Soak:
+    def __init__(self, site, report, seed, rate):
+        self._site, self._report, self._rate = site, report, rate
+        self._rng = random.Random(seed)
+        self._clients = Clients(site, self._rng, rate)
+        self.totals = collections.Counter()
+
+    def run(self, seconds):
+        """Faults fill the first half, and each occurs at least once. No node restarts later."""
+        start = time.monotonic()
+        # The upgrade guide requires sliding TTLs that outlast a restart.
+        self._fault(procedures.upgrade, self._site.hosts[0], LONG_TTL_MS)
+        steps = [*FAULTS, procedures.restore]
+        for number in itertools.count():
+            cycle, position = divmod(number, len(steps))
+            if cycle > 0 and time.monotonic() + PHASE_SECONDS > start + seconds / 2:
+                break
+            if position == 0:
+                self._rng.shuffle(steps)
+            host = self._rng.choice(self._site.hosts)
+            if self._site.mode == "cp" and cycle % 2 == 0:
+                host = self._site.leader()
+            if steps[position] is procedures.restore:
+                self._back_up_and_restore(host)
+            else:
+                self._fault(steps[position], host)
+        if self._site.mode == "ap":
+            applications.fill_delete_history(self._site)
+        self._steady(max(start + seconds - time.monotonic(), PHASE_SECONDS))
+
+    def _phase(self, name, seconds, during=None, before=None, ttl=SHORT_TTL_MS, available=True):
+        """`before` runs while only the applications write. If `available`, no request may fail."""
+        site, clients, problems = self._site, self._clients, self._clients.problems
+        try:
+            with applications.Applications(site) as loads:
+                loads.start(self._rng, self._rate, seconds, ttl)
+                if before:
+                    before()
+                with clients.running(ttl):
+                    time.sleep(self._rng.uniform(3, 5))
+                    if during:
+                        during()
+                    site.wait_ready()
+                    results = loads.finish(seconds)
+            if not clients.acknowledged() or (available and clients.errors):
+                problems.append(f"the clients were not served: {clients.errors.most_common(5)}")
+            if site.mode == "cp" and clients.outcomes[OK_LOCAL]:
+                problems.append("a CP write was ok-local")
+            for app, result in results.items():
+                if result["wrong"] or not result["ok"] or (available and result["errors"]):
+                    problems.append(f"{app} on {result['key_prefix']}: {result['errors']}")
+            self._audit([result["key_prefix"] for result in results.values()
+                         if any(error.startswith("cleanup:") for error in result["errors"])])
+        except Exception as error:
+            error.add_note("\n".join([f"in the phase {name}", *problems]))
+            raise
+        counts = {outcome: clients.outcomes[outcome] for outcome in OUTCOMES} | {
+            f"bench {field}": sum(result[field] for result in results.values())
+            for field in ("ok", "failed", "unknown")}
+        self.totals.update(counts)
+        self._conclude(name, ", ".join(f"{count} {what}" for what, count in counts.items()))
+        return results
+
+    def _audit(self, remaining_prefixes):
+        self._site.wait_converged()
+        self._clients.audit()
+        self._clients.problems += self._site.alarms() + self._site.new_log_errors()
+        if keys := applications.remove_keys(self._site, remaining_prefixes):
+            self._clients.problems.append(f"{len(keys)} deleted keys exist, such as {keys[:3]}")
+
+    def _conclude(self, name, summary):
+        problems = self._clients.problems
+        self._report.check(name, not problems, "\n".join([summary, *problems]))
+        problems.clear()
+
+    def _fault(self, fault, host, ttl=SHORT_TTL_MS):
+        is_ap, clients = self._site.mode == "ap", self._clients
+
+        def wait():
+            seconds = self._rng.uniform(*OUTAGE_SECONDS)
+            time.sleep(seconds / 2)
+            before = clients.acknowledged()
+            time.sleep(seconds / 2)
+            if clients.acknowledged() == before:
+                clients.problems.append("no write succeeded in the second half of the outage")
+            # With one link cut, the members still reach each other through the third.
+            if is_ap and fault is not procedures.cut_one_link and not clients.outcomes[OK_LOCAL]:
+                clients.problems.append("no write was ok-local during the outage")
+
+        affects_all = fault in (procedures.upgrade, procedures.kill_all)
+        self._phase(fault.__name__ + ("" if affects_all else f"/{host}"), PHASE_SECONDS,
+                    lambda: fault(self._site, host, wait), ttl=ttl,
+                    available=is_ap and fault in PARTITIONS)
+
+    def _back_up_and_restore(self, host):
+        saved = self._clients.save()
+        results = self._phase(f"back_up/{host}", PHASE_SECONDS / 3,
+                              before=lambda: procedures.back_up(host))
+        procedures.restore(self._site)
+        self._clients.restore(saved)
+        self._audit([result["key_prefix"] for result in results.values()])
+        self._conclude("restore", "compared with the model at the time of the backup")
+
+    def _steady(self, seconds):
+        samples = {host: [] for host in self._site.hosts}
+        end = time.monotonic() + seconds
+
+        def sample():
+            with open(self._site.network.directory / "resources.jsonl", "w") as file:
+                while time.monotonic() + SAMPLE_SECONDS < end:
+                    for host, series in samples.items():
+                        series.append(self._site.resources(host))
+                        print(json.dumps({"host": host.name} | series[-1]), file=file, flush=True)
+                    time.sleep(SAMPLE_SECONDS)
+
+        results = self._phase(f"steady/{seconds:.0f}s", seconds, sample)
+        if seconds < TREND_SECONDS_MIN:
+            self._report.skip(f"trends need {TREND_SECONDS_MIN} s without faults; raise --minutes")
+            return
+        for name, host in itertools.product(("memory", "descriptors", "disk"), samples):
+            self._report.check(f"trend/{name}/{host}", *trend.judge(
+                [x[name] for x in samples[host]], trend.LIMITS[name],
+                [x["process"] for x in samples[host]]))
+        for name, app in itertools.product(("p50", "p99"), results):
+            # A period without a reply has no quantiles, and counts with its whole length.
+            self._report.check(f"trend/{name}/{app}", *trend.judge(
+                [part["latency"][f"{name}_us"] / 1000 if part["latency"]["count"]
+                 else applications.REPORT_SECONDS * 1000 for part in results[app]["parts"]],
+                trend.LIMITS[name]))
