@@ -105,6 +105,7 @@ void LeaseHolders::next(Holder& holder) {
 }
 
 void LeaseHolders::node_turned(int node, const cp::Engine& engine) {
+  if (engine.is_applying()) return;  // its leases are then ahead of its applied index
   const std::uint64_t digest = engine.leases().facts().digest;
   if (digest == std::exchange(digests_[node], digest)) return;
   for (auto& [id, lease] : leases_) {
