@@ -203,6 +203,8 @@ bool Engine::State::admit(Message& message) {
 void Engine::State::receive(MemberId from, Message&& message) {
   quorum.on_message(from);
   if (halted || !admit(message)) return;
+  const auto* greeting = std::get_if<Hello>(&message.body);
+  if (greeting != nullptr && !members.accepts(from, *greeting)) return;
   const Index last_before = raft.log().last_index();
   raft.step(from, message);
   if (raft.has_conflict()) return stop_at_conflict();
@@ -600,6 +602,7 @@ std::unique_ptr<WatchStream> Engine::watch(WatchOptions options) {
 void Engine::peer_connected(MemberId peer) {
   if (raft().has_conflict()) return;
   state_->raft.peer_connected(peer);
+  state_->members.on_link(peer);
   state_->members.greet(peer);
   state_->transfer.on_connected(peer);
   if (peer == raft().leader()) state_->proposals.resend(true);

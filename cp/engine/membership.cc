@@ -5,6 +5,7 @@
 
 #include "core/util/check.h"
 #include "core/util/trace.h"
+#include "cp/raft/mutants.h"
 #include "cp/raft/quorum.h"
 
 namespace capstan::cp {
@@ -57,6 +58,17 @@ void Membership::greet_all() const {
 void Membership::on_hello(MemberId from, const Hello& hello) {
   // A restarted peer must see its mark before it sees a vote.
   if (std::exchange(peer_starts_[from], hello.own.nonce) != hello.own.nonce) greet(from);
+}
+
+bool Membership::accepts(MemberId from, const Hello& hello) {
+  constexpr int kLateHellosMax = 2;
+  LinkDisk& disk = link_disks_[from];
+  const bool differs = disk.id && disk.id != hello.life.node;
+  if (differs && ++disk.contradictions <= kLateHellosMax) {
+    return Mutants::on(Mutant::kLateHelloReplacesDisk);
+  }
+  disk = {hello.life.node};
+  return true;
 }
 
 // The log does not name this member during a replay, or before its addition has arrived. The

@@ -26,6 +26,10 @@ class Membership {
   void greet(MemberId peer) const;
   void greet_all() const;
   void on_hello(MemberId from, const Hello& hello);
+  // A link leads to one disk. A Hello of another disk is probably left from a closed link, and Raft
+  // would take the current disk for replaced. It counts as lost unless it is repeated.
+  bool accepts(MemberId from, const Hello& hello);
+  void on_link(MemberId peer) { link_disks_.erase(peer); }
 
   std::uint64_t version() const { return version_; }
   std::vector<Member> linked() const;  // see Engine::linked()
@@ -47,6 +51,11 @@ class Membership {
   std::set<MemberId> witnesses_;  // may include this member
   std::map<MemberId, std::string> names_;
   std::map<MemberId, std::uint64_t> peer_starts_;  // DiskMark::nonce
+  struct LinkDisk {
+    NodeId id;
+    int contradictions = 0;  // consecutive Hello messages of other disks
+  };
+  std::map<MemberId, LinkDisk> link_disks_;
   bool removed_ = false;
 };
 

@@ -96,6 +96,7 @@ enum class Mutant {
   kWritePassesUndecided = 133,       // a new leader gets pipelined writes out of order
   kForwardOvertakes = 134,           // a pipelined write runs before one that the link has dropped
   kOrphanTtlReturns = 135,           // a merged TTL is set again after PERSIST and a compaction
+  kLateHelloReplacesDisk = 136,      // a Hello of a lost disk takes the vote from its successor
 };
 
 struct Mutants {

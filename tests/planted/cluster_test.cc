@@ -348,6 +348,10 @@ TEST_CASE("cluster mutants: a failed save of the users is repeated at once") {
   check_scenario_catches(node::mutants::access_save_not_repeated, users_are_saved_after_sync_error);
 }
 
+TEST_CASE("cluster mutants: a late Hello replaces no disk") {
+  check_scenario_catches(cp::Mutant::kLateHelloReplacesDisk, hello_of_lost_disk_is_late);
+}
+
 TEST_CASE("cluster mutants: quorums overlap") {
   check_scenario_catches(ap::mutants::rebuilt_replica_votes,
                          [] { return holder_is_rebuilt(false); });

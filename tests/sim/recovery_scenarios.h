@@ -29,6 +29,30 @@ inline std::string peer_loses_replacing_write() {
   return world.has_key(0, "k") && world.has_key(1, "k") ? "" : "an acknowledged key is gone";
 }
 
+// A member loses two disks in turn. One peer hears of the second only after it has met the third.
+inline std::string hello_of_lost_disk_is_late() {
+  QuietCluster world(Mode::kCp);
+  REQUIRE(world.leader() >= 0);
+  const int replaced = (world.leader() + 1) % 3, peer = (replaced + 1) % 3;
+  cp::Message late;
+  world.cluster.net->drop = [&](int from, int to, const node::PeerMessage& message) {
+    const auto* raft = std::get_if<cp::Message>(&message);
+    if (from != replaced || to != peer || raft == nullptr) return false;
+    if (std::holds_alternative<cp::Hello>(raft->body)) late = *raft;
+    return true;
+  };
+  for (int disk = 0; disk < 2; ++disk) {
+    world.replace_disk(replaced);
+    world.cluster.wait(2 * kSecond);
+    world.cluster.net->drop = nullptr;
+  }
+  REQUIRE(world.becomes_ready(replaced));
+  const Actor before = world.log(replaced)->raft().hard_state().life;
+  world.cluster.node(peer).deliver(replaced, late);
+  world.cluster.wait(kSecond);
+  return world.log(replaced)->raft().hard_state().life == before ? "" : "an intact member recovers";
+}
+
 inline std::string all_backends_are_corrupted() {
   QuietCluster world(Mode::kAp, 2);
   REQUIRE(world.insist(0, PutRequest{.key = "k", .value = "v"}));

@@ -21,6 +21,10 @@ TEST_CASE("recovery: the lifecycle record is saved soon after the disk has recov
   CHECK(rebuild_is_recorded_after_sync_errors() == "");
 }
 
+TEST_CASE("recovery: a late message of a lost disk leaves its successor a voter") {
+  CHECK(hello_of_lost_disk_is_late() == "");
+}
+
 TEST_CASE("recovery: users and roles are saved in spite of one I/O error") {
   CHECK(users_are_saved_after_sync_error() == "");
 }
