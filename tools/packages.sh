@@ -92,12 +92,17 @@ unpack_archives() {
   for archive in scratch/archives/*.deb; do dpkg -x "$archive" . || return; done
 }
 
-# Unpacks the etcd of another Debian release, from the mirror of the installed release.
-fetch_etcd() { # SUITE
+# Sets `release` and `mirror` to those of the installed system.
+find_mirror() {
   release=$(sed -n 's/^VERSION_CODENAME=//p' /etc/os-release)
   # shellcheck disable=SC2016 # the format belongs to apt-get
   mirror=$(apt-get indextargets --no-release-info --format '$(RELEASE) $(REPO_URI)' |
     sed -En "s/^($release|stable|oldstable) //p" | head -n 1)
+}
+
+# Unpacks the etcd of another Debian release, from the mirror of the installed release.
+fetch_etcd() { # SUITE
+  find_mirror
   echo "deb [signed-by=/usr/share/keyrings/debian-archive-keyring.gpg] $mirror $1 main" \
     >scratch/sources.list
   set -- -o "Dir::Etc::SourceList=$PWD/scratch/sources.list" -o Dir::Etc::SourceParts=/dev/null
@@ -134,6 +139,28 @@ fetch_conda() { # PACKAGE
     --override-channels -c conda-forge "$1" && "usr/bin/$1" --version
 }
 
+# Writes a minimal root of the installed release (base.tar), and the kernel and the disk of a guest.
+# The disk adds systemd and the shared libraries that belong to the packages of build.txt.
+fetch_machines() { # CHECKOUT
+  find_mirror
+  private apt-get update || return
+  kernel=$(private apt-cache depends linux-image-cloud-amd64 | sed -n 's/.*Depends: //p')
+  libraries=$(grep -e '-dev$' "$1/tools/packages/build.txt" | private xargs apt-cache depends |
+    sed -n '/-dev$/d; s/^ *Depends: lib/lib/p' | sort -u | xargs)
+  apt-config dump | sed -n '/^Acquire::\(http\|Check\)/p' >scratch/apt.conf
+  # shellcheck disable=SC2016 # mmdebstrap passes the root to each hook
+  private apt-get download "$kernel" && dpkg -x "$kernel"_*.deb scratch/kernel && rm ./*.deb &&
+    cp scratch/kernel/boot/vmlinuz-* vmlinuz &&
+    unshare --mount mmdebstrap --variant=minbase --aptopt="$PWD/scratch/apt.conf" \
+      --customize-hook='tar -cf base.tar -C "$1" --one-file-system --exclude="*.deb" .' \
+      --customize-hook="chroot \"\$1\" apt-get install -y --no-install-recommends \
+        adduser dbus iproute2 kmod procps systemd-sysv $libraries" \
+      --customize-hook='cp -a $(find scratch/kernel -path "*/lib/modules") "$1/usr/lib"' \
+      --customize-hook='chroot "$1" depmod "$(ls "$1/usr/lib/modules")"' \
+      "$release" scratch/root "$mirror" &&
+    mkfs.ext4 -q -d scratch/root root.ext4 2G
+}
+
 unavailable() { echo "cannot download $1, so the tests that need it will be skipped; see $log"; }
 
 if command -v dpkg-query >/dev/null && command -v apt-get >/dev/null; then
@@ -167,6 +194,11 @@ for list; do
         echo "micromamba is a single program. Follow \"Micromamba Installation\" in the Mamba"
         echo "manual, or unpack bin/micromamba from conda-forge's package of that name."
       fi
+      ;;
+    machines)
+      # The suites give the reason for their skip.
+      [ "$(id -u) $(uname -m)" = '0 x86_64' ] || continue
+      download build/machines fetch_machines "$PWD" || unavailable 'a Debian guest'
       ;;
     bench)
       download build/peers/etcd fetch_etcd sid || download build/peers/etcd fetch_etcd trixie ||
