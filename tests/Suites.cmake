@@ -6,6 +6,8 @@
 #   integration  starts nodes or other programs
 #   long, mutants, fuzz, deploy-tools   only in `./run test all`
 #   apps         only in `./run test apps` and `./run test apps-large`
+#   machines     only in `./run test machines`
+#   production   only in `./run test soak`
 #
 # A suite also has the name of its top directory as a label.
 
@@ -282,6 +284,19 @@ foreach(release 0.1.0 0.2.0 0.3.0)  # as in operations/old_release.py
   # These suites build the release in one directory.
   set_property(TEST operations/upgrade_from_${release} operations/tests_of_${release}
     operations/rollout_all operations/stores_all APPEND PROPERTY RESOURCE_LOCK release_${release})
+endforeach()
+foreach(name power_loss)
+  capstan_suite(machines/${name} SECONDS 900 REALTIME ${realtime_slots}
+    COMMAND env CAPSTAN_TEST_DEADLINE=300  # the guests are emulated
+      ${python} ${root}/tests/machines/${name}_test.py ${program})
+endforeach()
+# The build of the image needs the Debian mirror, so the script makes its private network itself.
+capstan_suite(machines/image SECONDS 180
+  COMMAND ${python} ${root}/tests/machines/image_test.py ${program})
+set_tests_properties(machines/image PROPERTIES RUN_SERIAL ON)
+foreach(mode cp ap)
+  capstan_suite(soak/production_${mode} LABELS production SECONDS 7200 REALTIME ${realtime_slots}
+    COMMAND ${python} ${root}/tests/soak/production_test.py ${program} ${mode})
 endforeach()
 capstan_suite(bench/instructions LABELS integration long SECONDS 240 REALTIME ${realtime_slots}
   COMMAND ${python} ${root}/bench/instructions.py ${program} --check)

@@ -12,8 +12,10 @@ tiers:
   deploy       validation of deploy/ with docker-compose and kube-apiserver
   apps         kube-apiserver, Patroni and Redis libraries; needs micromamba
   apps-large   Redis libraries with large payloads, bulk calls and backlogs
+  machines     power loss in qemu, and the image under buildah; needs root
+  soak         two hours of load, faults and maintenance in each mode
   release      functional, long and bugs
-  all          everything except apps and apps-large
+  all          everything except apps, apps-large, machines and soak
 
 Arguments after -- go to CTest, for example: ./run test -- -R '^cp/'
 """
@@ -65,6 +67,8 @@ TIERS = {
     "deploy": [optimised("capstan")],
     "apps": [optimised("capstan")],
     "apps-large": [optimised("capstan")],
+    "machines": [optimised("capstan")],
+    "soak": [optimised("capstan")],
     "address-unit": [address(UNIT_PROGRAMS)],
     "address-integration": [DRIVERS, address(f"capstan {UNIT_PROGRAMS}")],
     "thread": [DRIVERS, Build("thread", "build-tsan", "capstan core_tests net_tests")],
@@ -75,7 +79,8 @@ EARLY_BUILDS = {"functional": optimised("capstan lossy_disk")}
 GROUPS = {
     "release": ["functional", "long", "bugs"],
     "address": ["address-unit", "address-integration"],
-    "all": [tier for tier in TIERS if tier not in ("fast", "apps", "apps-large")],
+    "all": [tier for tier in TIERS
+            if tier not in ("fast", "apps", "apps-large", "machines", "soak")],
 }
 
 
