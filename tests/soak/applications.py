@@ -34,6 +34,8 @@ class Applications(contextlib.ExitStack):
                     self._site.spawn(command, LOGIN, stdout=output, stderr=subprocess.STDOUT))
         wait_until(lambda: all(self._output(app).stat().st_size for app in self._processes),
                    "the first reports of the loads")
+        for app in self._processes:
+            assert (text := self._output(app).read_text()).startswith("{"), f"{app}: {text}"
 
     def finish(self, seconds):
         """Returns the result of each load, with its periodic reports as `parts`."""

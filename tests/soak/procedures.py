@@ -82,7 +82,7 @@ def replace_disk(_site, host, wait):
 
 def back_up(host):
     host.sh("rm -f ../saved")
-    report = json.loads(host.capstan("backup ../saved --json").splitlines()[-1])
+    report = json.loads(host.capstan("backup ../saved --json --timeout=50s").splitlines()[-1])
     assert not report.get("warnings"), report
 
 
