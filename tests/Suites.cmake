@@ -4,6 +4,7 @@
 #   fast         a unit suite that takes a few seconds at most
 #   simulation   the deterministic simulator
 #   integration  starts nodes or other programs
+#   quick        in `./run test`: the unit suites, the short simulations and `process_sample`
 #   long, mutants, fuzz, deploy-tools   only in `./run test all`
 #   apps         only in `./run test apps` and `./run test apps-large`
 #   machines     only in `./run test machines`
@@ -38,6 +39,20 @@ execute_process(COMMAND ${private_network} true RESULT_VARIABLE no_namespaces ER
 
 include(DeferredBuild.cmake)
 
+# The integration suites of `./run test`. Every feature has one.
+set(process_sample
+  app/process app/members_process app/witness_process     # serving, restarts and membership
+  app/tls_process app/ap_users_process                    # TLS and authentication
+  app/watch_process pages/etcd pages/http-api             # the etcd and HTTP APIs
+  pages/redis operations/streams operations/pubsub        # the Redis protocol
+  operations/redis_differential operations/sentinel
+  operations/job_sizes                                    # scripts
+  pages/consistency pages/levels pages/keyspaces          # conflicts, levels and mode switches
+  pages/backup pages/lifecycle pages/operations           # maintenance
+  pages/migration operations/fixtures                     # data of other systems and old releases
+  pages/tutorial pages/experiments operations/bench_app   # the lab and the benchmark
+  monitoring/prometheus deploy/install)
+
 # capstan_suite(NAME LABELS label... [SECONDS n] [REALTIME slots] [EXIT_CODE] COMMAND argument...)
 #
 #   SECONDS    The usual duration. Long suites start first and get a longer timeout.
@@ -65,6 +80,10 @@ function(capstan_suite name)
   endif()
   if(CAPSTAN_SANITIZE)
     math(EXPR timeout "2 * ${timeout}")
+  endif()
+  if(name IN_LIST process_sample
+      OR ("${suite_LABELS}" MATCHES "unit|simulation" AND NOT "long" IN_LIST suite_LABELS))
+    list(APPEND suite_LABELS quick)
   endif()
   string(REGEX MATCH "^[^/]+" directory ${name})
   add_test(NAME ${name} COMMAND ${PYTHON} -B ${root}/tools/run_suite.py --name=${name}
@@ -338,3 +357,9 @@ capstan_suite(ap/schedules_50000 LABELS simulation long SECONDS 100 EXIT_CODE
   COMMAND $<TARGET_FILE:ap_schedules> 1 50000)
 capstan_suite(planted/sim LABELS mutants SECONDS 900
   COMMAND sh ${root}/tests/sim/mutants.sh $<TARGET_FILE:sim_planted> ${cores})
+
+foreach(name IN LISTS process_sample)
+  if(NOT TEST ${name})
+    message(FATAL_ERROR "process_sample names ${name}, which is not a suite")
+  endif()
+endforeach()

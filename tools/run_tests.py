@@ -1,8 +1,10 @@
 """Builds and runs test tiers. The last line is "N passed, N failed, N skipped".
 
 tiers:
-  fast         quick unit tests and simulations
-  functional   every functional suite, with samples of large loops and matrices (the default)
+  fast         the unit tests and simulations that take a few seconds each
+  quick        unit tests, short simulations and a sample of the process suites (the default)
+  remaining    the other process suites
+  functional   quick and remaining; large loops and matrices are sampled
   long         long simulations, and the sampled suites in full
   bugs         mutants, which the simulator must detect
   address-unit unit tests and a short simulation under ASan and UBSan
@@ -18,6 +20,7 @@ tiers:
   all          everything except apps, apps-large, machines and soak
 
 Arguments after -- go to CTest, for example: ./run test -- -R '^cp/'
+Without a tier, they select from all functional suites.
 """
 
 import argparse
@@ -61,6 +64,8 @@ DRIVERS = optimised("capstan app_tests lab_tests")
 # Each key is a test preset in CMakePresets.json. Its tests are in the last build of its list.
 TIERS = {
     "fast": [optimised("all")],
+    "quick": [optimised("all")],
+    "remaining": [optimised("all")],
     "functional": [optimised("all")],
     "long": [optimised("all")],
     "bugs": [optimised("mutants")],
@@ -75,12 +80,12 @@ TIERS = {
     "fuzz": [address("fuzzers")],
 }
 # These targets suffice to start a whole tier. tests/DeferredBuild.cmake builds the others.
-EARLY_BUILDS = {"functional": optimised("capstan lossy_disk")}
+EARLY_BUILDS = dict.fromkeys(["quick", "remaining", "functional"], optimised("capstan lossy_disk"))
 GROUPS = {
     "release": ["functional", "long", "bugs"],
     "address": ["address-unit", "address-integration"],
-    "all": [tier for tier in TIERS
-            if tier not in ("fast", "apps", "apps-large", "machines", "soak")],
+    "all": [tier for tier in TIERS if tier not in
+            ("fast", "quick", "remaining", "apps", "apps-large", "machines", "soak")],
 }
 
 
@@ -151,7 +156,7 @@ def run_tier(tier: str, ctest_arguments: list[str]) -> tuple[Counts, list[str]]:
 def main() -> int:
     parser = argparse.ArgumentParser(prog="./run test", description=__doc__,
                                      formatter_class=argparse.RawDescriptionHelpFormatter)
-    parser.add_argument("tier", nargs="*", default=["functional"])
+    parser.add_argument("tier", nargs="*", default=["functional" if "--" in sys.argv else "quick"])
     split = [*sys.argv, "--"].index("--")
     names = parser.parse_args(sys.argv[1:split]).tier
     for name in names:

@@ -20,20 +20,23 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        # The first three jobs are the checks of .ci/run.
         include:
           - name: lint
             debian: 12
             preset: ci
-            command: ./run lint
+            command: .ci/run lint
+          - name: quick-tests
+            debian: 12
+            preset: ci
+            command: .ci/run quick
           - name: tests
             debian: 12
             preset: ci
-            command: ${{ github.event_name == 'schedule' && './run test all' || './run test' }}
+            command: ${{ github.event_name == 'schedule' && './run test all' || '.ci/run remaining' }}
           - name: sanitizer
             debian: 12
             preset: ci
-            command: ./run test address-unit
+            command: .ci/run sanitizer
           - name: quick-start
             debian: 13
             preset: release
@@ -54,6 +57,14 @@ jobs:
       - uses: actions/checkout@v4
         with:
           fetch-depth: 0  # ./run lint finds new files in the history
+      - uses: actions/cache@v4
+        if: matrix.preset == 'ci'
+        with:
+          path: |
+            build/ccache
+            build/lint-results
+          key: ${{ matrix.name }}-${{ github.sha }}
+          restore-keys: ${{ matrix.name }}-
       - name: Run
         run: ${{ matrix.command }}
       - uses: actions/upload-artifact@v4

@@ -2,6 +2,7 @@
 
 import json
 import os
+import re
 import shutil
 import subprocess
 import sys
@@ -88,8 +89,8 @@ class DriverTest(unittest.TestCase):
         (self.root / "CMakePresets.json").write_text(json.dumps({
             "version": 6,
             "configurePresets": [{"name": "p", "binaryDir": "build", "generator": "Ninja"}],
-            "testPresets": [{"name": "functional", "configurePreset": "p",
-                             "execution": {"jobs": 4}}]}))
+            "testPresets": [{"name": name, "configurePreset": "p", "execution": {"jobs": 4}}
+                            for name in ("quick", "functional")]}))
         (self.root / "CMakeLists.txt").write_text(f"""
             cmake_minimum_required(VERSION 3.25)
             project(p NONE)
@@ -114,7 +115,7 @@ class DriverTest(unittest.TestCase):
     def test_only_suites_with_a_test_program_wait_for_the_build(self):
         self.assertEqual(self.run_tests("until [ -e started ]; do sleep 0.1; done; touch built"),
                          (0, "2 passed, 0 failed, 0 skipped"))
-        times = (self.root / "build/test-logs/functional.times").read_text().splitlines()
+        times = (self.root / "build/test-logs/quick.times").read_text().splitlines()
         self.assertCountEqual([line.split()[2] for line in times[1:]], ["early", "late"])
 
     def test_failed_build_fails_despite_old_programs_and_logs(self):
@@ -127,15 +128,30 @@ class DriverTest(unittest.TestCase):
     def test_the_build_alone_is_no_success(self):
         self.assertEqual(self.run_tests("true", "--", "-R", "build")[0], 1)
 
-    def test_ci_fails_if_any_step_fails(self):
+    def run_ci(self, *job, failing=None):
         (self.root / "tools/packages.sh").write_text("")
-        for failing in ("test", "lint", "test address-unit", None):
+        (self.root / "run").write_text(f'#!/bin/sh\necho "$*"; [ "$*" != "{failing}" ]')
+        (self.root / "run").chmod(0o755)
+        result = subprocess.run(["bash", self.root / ".ci/run", *job], capture_output=True,
+                                text=True)
+        return result.returncode, result.stdout.splitlines()
+
+    def test_ci_fails_if_any_step_fails(self):
+        steps = ["test", "test remaining", "lint", "test address-unit"]
+        self.assertEqual(self.run_ci(), (0, steps))
+        for failing in steps:
             with self.subTest(failing):
-                (self.root / "run").write_text(f'#!/bin/sh\necho "$*"; [ "$*" != "{failing}" ]')
-                (self.root / "run").chmod(0o755)
-                result = subprocess.run(["bash", self.root / ".ci/run"], capture_output=True)
-                self.assertEqual(result.returncode, 1 if failing else 0)
-                self.assertIn(b"test\nlint\n", result.stdout)
+                exit_code, ran = self.run_ci(failing=failing)
+                self.assertEqual((exit_code, ran[:3]), (1, steps[:3]))
+
+    def test_the_hosted_jobs_run_every_step_of_ci(self):
+        workflow = (TOOLS.parent / ".github/workflows/ci.yml").read_text()
+        jobs = re.findall(r"\.ci/run (\w+)", workflow)
+        steps = {job: self.run_ci(job)[1] for job in jobs}
+        self.assertCountEqual(sum(steps.values(), []), self.run_ci()[1])
+        for job, (step,) in steps.items():
+            self.assertEqual(self.run_ci(job, failing=step)[0], 1)
+        self.assertEqual(self.run_ci("typo"), (2, []))
 
 
 if __name__ == "__main__":
