@@ -8,6 +8,7 @@
 #include <utility>
 #include <vector>
 
+#include "ap/replica/expiry_mark.h"
 #include "ap/replica/key_prefetch.h"
 #include "ap/wire/mutants.h"
 #include "datatypes/element.h"
@@ -24,6 +25,18 @@ bool is_sealable(const std::string& key) { return !key.empty() && !is_element(ke
 
 std::string key_of_expiry(const std::string& row) { return row.substr(expiry_set().size()); }
 
+// Whether `sibling` expires elements or increments, and has missed a renewal that has passed too.
+// It then counts as a write after the deadline. The open time would restore the rows otherwise, and
+// the TTL of the sender's next window would keep them.
+bool misses_passed_time(const CellStore& cells, const std::string& row, ByteView sibling,
+                        std::int64_t now_ms) {
+  if (!takes_marks(row) || mutants::passed_renewal_restores) return false;
+  const std::optional<Moment>& time = cells.expiry_of(key_of_row(row));
+  if (!time || !time->open() || time->ms > now_ms) return false;
+  const ExpiryMark mark = decode_mark(sibling);
+  return mark.ms < time->ms && (is_element(row) ? mark.expires() : !mark.counts.empty());
+}
+
 }  // namespace
 
 std::int64_t ExpirySealer::now_ms() const { return causal_.time().earliest / kMillisecond; }
@@ -37,10 +50,15 @@ void ExpirySealer::before_merge(const Delta& delta) {
   Arrivals arrivals;
   for (const Update& update : delta.updates) {
     if (!is_expiry(update.key)) {
+      if (due && update.beside && !update.deletes &&
+          misses_passed_time(cells_, update.key, update.value, now_ms())) {
+        arrivals[key_of_row(update.key)].added_ms = kNever;
+      }
       if (!due || update.beside || (!is_element(update.key) && update.counter.empty())) continue;
       Arrival& arrival = arrivals[key_of_row(update.key)];
       if (update.counts ? update.counter.live() && !update.ends : !update.deletes) {
-        arrival.added_ms = update.stamp.wall() / kMillisecond;
+        arrival.added_ms =
+            std::max(arrival.added_ms.value_or(0), update.stamp.wall() / kMillisecond);
       }
     } else if (update.beside &&
                !causal_.context(bucket_of(update.key)).covers(Dot{delta.origin, update.sequence})) {
@@ -83,6 +101,11 @@ void ExpirySealer::before_merge(const std::vector<SyncSlice>& parts) {
         Counter visible = cell.counter;
         if (takes_marks(cell.key)) visible.merge(hidden_counts(cell.siblings));
         if (visible.live() || (cell.dot && !cell.deletes)) arrival.added_ms = kNever;
+        for (const Sibling& one : cell.siblings.all()) {
+          if (one.value && misses_passed_time(cells_, cell.key, *one.value, now_ms())) {
+            arrival.added_ms = kNever;
+          }
+        }
       }
     }
   }

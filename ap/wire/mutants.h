@@ -85,6 +85,7 @@ CAPSTAN_AP_MUTANT(removed_time_spares);  // an expired write returns when a sync
 CAPSTAN_AP_MUTANT(old_copy_renewal_seen);  // an expiry counts an old copy's later renewal as seen
 CAPSTAN_AP_MUTANT(old_copy_write_seen);  // or the writes of its next window
 CAPSTAN_AP_MUTANT(deletion_covers_old_copy);  // a large delete removes writes that it has not seen
+CAPSTAN_AP_MUTANT(passed_renewal_restores);  // expired elements return in the next window
 CAPSTAN_AP_MUTANT(lower_incarnation_seen);  // a renewal counts an old copy's later expiry as seen
 CAPSTAN_AP_MUTANT(next_window_overrules);  // a TTL that was set after an expiry undoes it
 CAPSTAN_AP_MUTANT(awaited_key_unsealed);  // its expired renewal removes later writes
