@@ -148,6 +148,7 @@ TEST_CASE("mutants: every broken rule of the replica is caught") {
       {&mutants::old_copy_write_seen, old_copy_writes_in_lower_incarnation},
       {&mutants::removed_time_spares, removal_of_ttl_meets_expired_field},
       {&mutants::deletion_covers_old_copy, old_copy_meets_large_delete},
+      {&mutants::passed_renewal_restores, expiry_meets_passed_renewal},
       {&mutants::lower_incarnation_seen, old_copy_expires_in_lower_incarnation},
       {&mutants::awaited_key_unsealed, write_follows_awaited_renewal},
       {&mutants::answer_stays_unanswered, two_new_windows_meet},

@@ -506,8 +506,8 @@ inline std::string write_overtakes_expiry_in_sync() {
 inline std::string next_window_overtakes_expiry_in_sync() {
   const std::string key = key_merged_apart(true);
   EngineWorld world(3);
-  redis(world, 0, "incrby " + key + " 100; expire " + key + " 1");
-  world.run(50);
+  redis(world, 0, "incrby " + key + " 100; expire " + key + " 4");
+  world.run(350);  // until the increment is stable
   world.crash(2);
   world.run(kSecondTicks);
   redis(world, 0, "incr " + key);
@@ -516,6 +516,27 @@ inline std::string next_window_overtakes_expiry_in_sync() {
   world.run(10);
   world.hold_disk(2, false);
   return expect_everywhere(world, "get " + key, "1");
+}
+
+// Node 2 misses a renewal. After its deadline, node 0 receives an expiry and then a new window.
+inline std::string expiry_meets_passed_renewal() {
+  for (const int size : {1, 1500}) {
+    EngineWorld world(3);
+    std::string fill = "sadd s";
+    for (int member = 0; member < size; ++member) fill += " old" + std::to_string(member);
+    redis(world, 0, fill + "; expire s 1");
+    world.run(50);
+    world.cut({{0, 2}, {1}});
+    world.exhaust_wal(2, true);
+    redis(world, 0, "pexpire s 700");
+    world.run(72);
+    redis(world, 2, "srem s absent; set other v");
+    redis(world, 2, "sadd s new; expire s 3600");
+    world.run(5);
+    world.exhaust_wal(2, false);
+    if (std::string wrong = expect_everywhere(world, "scard s", "1"); !wrong.empty()) return wrong;
+  }
+  return "";
 }
 
 // Node 2 awaits the contents of a renewal until that has expired. Node 1 has never seen the key.

@@ -230,6 +230,7 @@ TEST_CASE("ap renewal: directed scenarios") {
   CHECK(persist_meets_new_value() == "");
   CHECK(write_overtakes_expiry_in_sync() == "");
   CHECK(next_window_overtakes_expiry_in_sync() == "");
+  CHECK(expiry_meets_passed_renewal() == "");
   CHECK(old_copy_expires_in_lower_incarnation() == "");
   CHECK(old_copy_renews_in_lower_incarnation() == "");
   CHECK(old_copy_writes_in_lower_incarnation() == "");
