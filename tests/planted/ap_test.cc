@@ -134,7 +134,11 @@ TEST_CASE("mutants: every broken rule of the replica is caught") {
       {&mutants::local_renewal_awaited, renewing_node_stops_during_heal},
       {&mutants::expiry_awaits_all, cache_runs_while_member_is_away},
       {&mutants::earlier_incarnations_assumed, expiry_precedes_earlier_incarnation},
-      {&mutants::hidden_rows_skipped, missed_renewal_expires_too},
+      {&mutants::hidden_rows_skipped,
+       [] {
+         const Planted without_seal(mutants::passed_renewal_restores);  // either rule suffices here
+         return missed_renewal_expires_too();
+       }},
       {&mutants::late_time_outlasted, expired_window_meets_later_one},
       {&mutants::late_time_outlasted, salvaged_time_replaces_expired_one},
       {&mutants::stable_marks_unsent, empty_node_is_filled_beside_stable_mark},
