@@ -17,9 +17,9 @@ if ! flock -n 9; then
   flock 9
 fi
 
-# ccache stays inside the checkout unless the user already has a cache.
+# ccache stays inside the checkout unless the user already has a cache or names one.
 if [ -z "${CCACHE_DIR:-}" ] && ! [ -d "$(ccache --get-config cache_dir 2>/dev/null)" ]; then
-  export CCACHE_DIR="$PWD/build/ccache"
+  export CCACHE_DIR="${CAPSTAN_CACHE:-$PWD/build}/ccache"
 fi
 
 # The configuration depends on the preset, on the test tools and on the length of a fuzzer run.

@@ -113,7 +113,8 @@ def open_cache() -> LintCache | None:
         return None
     project = git(ROOT, "ls-files", "-z", "--cached", "--others", "--exclude-standard")
     packages = subprocess.check_output(["dpkg-query", "-W", "*clang*", "*-dev"], text=True)
-    return LintCache(ROOT, ROOT / "build/lint-results", project, packages)
+    directory = ROOT / (os.environ.get("CAPSTAN_CACHE") or "build") / "lint-results"
+    return LintCache(ROOT, directory, project, packages)
 
 
 def check(command: list[str], passed: Path | None) -> Counts:

@@ -3,6 +3,7 @@
 A result is reused only while the command, its files, every project file that they include, the
 checks, the build scripts, the schemas and the installed packages are unchanged. A failure is never
 stored. The include search ignores conditions, so it can find too many files but not too few.
+Checkouts in different directories share their results.
 """
 
 import hashlib
@@ -40,7 +41,8 @@ class LintCache:
             if path not in found:
                 found[path], included = self.read(path)
                 pending += included
-        return hashlib.sha256(repr([text, sorted(found.items())]).encode()).hexdigest()
+        inputs = repr([text, sorted(found.items())]).replace(f"{self.root}/", "")
+        return hashlib.sha256(inputs.encode()).hexdigest()
 
     def read(self, path: Path) -> tuple[str, list[Path]]:
         if path not in self.files:

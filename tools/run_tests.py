@@ -157,15 +157,22 @@ def main() -> int:
     parser = argparse.ArgumentParser(prog="./run test", description=__doc__,
                                      formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("tier", nargs="*", default=["functional" if "--" in sys.argv else "quick"])
+    parser.add_argument("--build-only", action="store_true", help="build the tiers and run nothing")
     split = [*sys.argv, "--"].index("--")
-    names = parser.parse_args(sys.argv[1:split]).tier
+    options = parser.parse_args(sys.argv[1:split])
+    names = options.tier
     for name in names:
         if name not in TIERS and name not in GROUPS:
             parser.error(f'unknown tier "{name}"; use one of: {", ".join([*TIERS, *GROUPS])}')
 
+    tiers = dict.fromkeys(tier for name in names for tier in GROUPS.get(name, [name]))
+    if options.build_only:
+        return int(any(subprocess.call(build.command(), cwd=ROOT)
+                       for tier in tiers for build in TIERS[tier]))
+
     total = Counts()
     summary = []
-    for tier in dict.fromkeys(tier for name in names for tier in GROUPS.get(name, [name])):
+    for tier in tiers:
         started = time.monotonic()
         counts, notes = run_tier(tier, sys.argv[split + 1:])
         summary.append(f"tier {tier} ({time.monotonic() - started:.0f} s): {counts}")

@@ -43,6 +43,7 @@ jobs:
             command: ./run --quick && ./run package
     env:
       CAPSTAN_PRESET: ${{ matrix.preset }}
+      CAPSTAN_CACHE: /var/cache/capstan
       CAPSTAN_EXPECTED_SKIPS: .ci/expected-skips.txt
     container:
       image: debian:${{ matrix.debian }}
@@ -60,9 +61,7 @@ jobs:
       - uses: actions/cache@v4
         if: matrix.preset == 'ci'
         with:
-          path: |
-            build/ccache
-            build/lint-results
+          path: /var/cache/capstan
           key: ${{ matrix.name }}-${{ github.sha }}
           restore-keys: ${{ matrix.name }}-
       - name: Run

@@ -76,6 +76,12 @@ class CacheTest(unittest.TestCase):
                 (self.root / name).write_text(text + "\n")
                 self.assertEqual(self.entry() != before, name in self.INPUTS)
 
+    def test_checkouts_share_results(self):
+        first = self.entry()
+        self.setUp()
+        self.assertNotEqual(self.entry(), first)
+        self.assertEqual(self.entry().name, first.name)
+
     def test_flags_and_packages_are_inputs(self):
         self.assertEqual(len({self.entry(), self.entry("-x"), self.entry(packages="clang 2")}), 3)
 

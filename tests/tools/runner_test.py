@@ -137,7 +137,8 @@ class DriverTest(unittest.TestCase):
         return result.returncode, result.stdout.splitlines()
 
     def test_ci_fails_if_any_step_fails(self):
-        steps = ["test", "test remaining", "lint", "test address-unit"]
+        steps = ["test", "test remaining", "lint", "test --build-only address-unit",
+                 "test address-unit"]
         self.assertEqual(self.run_ci(), (0, steps))
         for failing in steps:
             with self.subTest(failing):
@@ -148,7 +149,8 @@ class DriverTest(unittest.TestCase):
         workflow = (TOOLS.parent / ".github/workflows/ci.yml").read_text()
         jobs = re.findall(r"\.ci/run (\w+)", workflow)
         steps = {job: self.run_ci(job)[1] for job in jobs}
-        self.assertCountEqual(sum(steps.values(), []), self.run_ci()[1])
+        self.assertCountEqual(sum(steps.values(), []),
+                              [step for step in self.run_ci()[1] if "--build-only" not in step])
         for job, (step,) in steps.items():
             self.assertEqual(self.run_ci(job, failing=step)[0], 1)
         self.assertEqual(self.run_ci("typo"), (2, []))
