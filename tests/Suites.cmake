@@ -304,7 +304,7 @@ foreach(release 0.1.0 0.2.0 0.3.0)  # as in operations/old_release.py
   set_property(TEST operations/upgrade_from_${release} operations/tests_of_${release}
     operations/rollout_all operations/stores_all APPEND PROPERTY RESOURCE_LOCK release_${release})
 endforeach()
-foreach(name power_loss)
+foreach(name power_loss systemd)
   capstan_suite(machines/${name} SECONDS 900 REALTIME ${realtime_slots}
     COMMAND env CAPSTAN_TEST_DEADLINE=300  # the guests are emulated
       ${python} ${root}/tests/machines/${name}_test.py ${program})

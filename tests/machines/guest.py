@@ -77,9 +77,9 @@ def boot(files, ports, init="sleep infinity", devices=()):
         forwards = "".join(f",hostfwd=tcp:{HOST}:{port}-:{port}" for port in ports)
         qemu = subprocess.Popen([
             "setpriv", "--pdeathsig=KILL", "qemu-system-x86_64", "-nodefaults", "-display", "none",
+            "-machine", "q35",  # the interrupt routing of the default machine fails on a busy host
             "-accel", "tcg", "-cpu", "Nehalem", "-m", "2G", "-kernel", kernel, "-append",
-            # ACPI provides an exact clock, but its interrupt routing times out on a busy host.
-            "root=/dev/nvme0n1 rootwait rw console=ttyS0 quiet acpi=noirq no_timer_check "
+            "root=/dev/nvme0n1 rootwait rw console=ttyS0 quiet no_timer_check "
             "mitigations=off cryptomgr.notests init=/bin/sh -- "
             '-c "mount -t devtmpfs dev /dev; until [ -e /dev/nvme0n2 ]; do sleep 1; done; '
             f'mount -t ext4 -r /dev/nvme0n2 /mnt && exec /mnt/init.sh {init}"',

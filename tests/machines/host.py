@@ -48,9 +48,9 @@ def make_file_system(image, contents, size):
     run("mkfs.ext4", "-q", "-b", "4096", "-E", "lazy_itable_init=0", "-d", contents, image, size)
 
 
-def make_package(program, directory):
+def make_package(program, directory, *cpack_options):
     """Packages the build directory that holds the program. Returns the path of the .deb."""
     run("cpack", "-G", "DEB", "--config", Path(program).with_name("CPackConfig.cmake"),
-        "-B", directory)
+        "-B", directory, *cpack_options)
     package, = directory.glob("capstan_*.deb")
     return package
