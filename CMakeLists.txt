@@ -71,13 +71,10 @@ endfunction()
 
 capstan_library(capstan_core Threads::Threads PRIVATE capstan_lmdb spdlog::spdlog
   ${BOOST_CONTEXT})
-capstan_unit(capstan_core all FILES core/*.cc)
-include(CheckLibraryExists)
-check_library_exists(xxhash XXH3_64bits_withSeed_dispatch "" CAPSTAN_XXHASH_DISPATCH)
-if(CAPSTAN_XXHASH_DISPATCH)
-  target_compile_definitions(capstan_core PRIVATE CAPSTAN_XXHASH_DISPATCH)
-  target_link_libraries(capstan_core PRIVATE xxhash)
+if(CMAKE_SYSTEM_PROCESSOR STREQUAL x86_64)
+  capstan_unit(capstan_core avx2 FILES core/util/hash_avx2.cc OPTIONS -mavx2)
 endif()
+capstan_unit(capstan_core all FILES core/*.cc)
 
 add_library(capstan_crdt INTERFACE)
 target_link_libraries(capstan_crdt INTERFACE capstan_core)

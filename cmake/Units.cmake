@@ -4,7 +4,8 @@
 # With CMAKE_UNITY_BUILD, related files are therefore compiled as one unit. The units are selected
 # by file name and not by CMake's batch size, so a new file never regroups the others.
 
-# capstan_unit(TARGET NAME [COLD] FILES glob... [EXCEPT glob...] [LOCAL [stem:]identifier...])
+# capstan_unit(TARGET NAME [COLD] FILES glob... [EXCEPT glob...] [LOCAL [stem:]identifier...]
+#              [OPTIONS compiler-option...])
 #
 # Adds a unit to TARGET. A glob also matches in subdirectories. A file belongs to the first unit of
 # the target that matches it.
@@ -13,7 +14,7 @@
 #          each file, or only in stem.cc. New code should choose a distinct name instead:
 #          functions of one name become overloads, and a call may then select the wrong one.
 function(capstan_unit target name)
-  cmake_parse_arguments(PARSE_ARGV 2 unit "COLD" "" "FILES;EXCEPT;LOCAL")
+  cmake_parse_arguments(PARSE_ARGV 2 unit "COLD" "" "FILES;EXCEPT;LOCAL;OPTIONS")
   capstan_expand_globs(sources ${unit_FILES})
   capstan_expand_globs(excepted ${unit_EXCEPT})
   get_property(assigned TARGET ${target} PROPERTY CAPSTAN_UNIT_SOURCES)
@@ -47,8 +48,9 @@ function(capstan_unit target name)
   endif()
   target_sources(${target} PRIVATE ${sources})
   if(unit_COLD)
-    set_property(SOURCE ${sources} APPEND PROPERTY COMPILE_OPTIONS ${CAPSTAN_COLD_OPTIONS})
+    list(APPEND unit_OPTIONS ${CAPSTAN_COLD_OPTIONS})
   endif()
+  set_property(SOURCE ${sources} APPEND PROPERTY COMPILE_OPTIONS ${unit_OPTIONS})
 endfunction()
 
 # A name without a wildcard is kept even if the file does not exist: it may be generated.

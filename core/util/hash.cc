@@ -3,33 +3,28 @@
 #define XXH_INLINE_ALL
 #include <xxhash.h>
 
-#ifdef CAPSTAN_XXHASH_DISPATCH
-// The shared library selects AVX2 or AVX-512 at run time. Its header cannot be combined with
-// XXH_INLINE_ALL.
-extern "C" {
-XXH64_hash_t XXH3_64bits_withSeed_dispatch(const void* input, size_t size, XXH64_hash_t seed);
-XXH128_hash_t XXH3_128bits_withSeed_dispatch(const void* input, size_t size, XXH64_hash_t seed);
-}
-#endif
+#include "core/util/hash_avx2.h"
 
 namespace capstan {
+namespace {
+
+bool hashes_with_avx2([[maybe_unused]] ByteView bytes) {
+#ifdef __x86_64__
+  return bytes.size() > XXH3_MIDSIZE_MAX && __builtin_cpu_supports("avx2");
+#else
+  return false;
+#endif
+}
+
+}  // namespace
 
 std::uint64_t xxh3(ByteView bytes, std::uint64_t seed) {
-#ifdef CAPSTAN_XXHASH_DISPATCH
-  if (bytes.size() > XXH3_MIDSIZE_MAX) {
-    return XXH3_64bits_withSeed_dispatch(bytes.data(), bytes.size(), seed);
-  }
-#endif
+  if (hashes_with_avx2(bytes)) return xxh3_avx2(bytes.data(), bytes.size(), seed);
   return XXH3_64bits_withSeed(bytes.data(), bytes.size(), seed);
 }
 
 Hash128 xxh3_128(ByteView bytes, std::uint64_t seed) {
-#ifdef CAPSTAN_XXHASH_DISPATCH
-  if (bytes.size() > XXH3_MIDSIZE_MAX) {
-    const XXH128_hash_t wide = XXH3_128bits_withSeed_dispatch(bytes.data(), bytes.size(), seed);
-    return {wide.low64, wide.high64};
-  }
-#endif
+  if (hashes_with_avx2(bytes)) return xxh3_128_avx2(bytes.data(), bytes.size(), seed);
   const XXH128_hash_t hash = XXH3_128bits_withSeed(bytes.data(), bytes.size(), seed);
   return {hash.low64, hash.high64};
 }

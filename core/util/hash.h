@@ -1,4 +1,4 @@
-// XXH3 for checksums, digests and buckets. hash.cc alone names xxHash.
+// XXH3 for checksums, digests and buckets. Only hash.cc and hash_avx2.cc include xxHash.
 #pragma once
 
 #include <cstdint>
