@@ -20,6 +20,16 @@ class VectorSource final : public ChangeSource {
 
 }  // namespace
 
+Result<std::optional<std::string>> BaseView::get(Space space, ByteView key) const {
+  std::optional<std::string> found;
+  const Status scanned = scan(space, key, [&](ByteView at, ByteView value) {
+    if (at == key) found = value;
+    return false;
+  });
+  if (!scanned) return std::unexpected(scanned.error());
+  return found;
+}
+
 Status Base::commit(const std::vector<Change>& changes) { return commit(VectorSource(changes)); }
 
 Status Base::stage(const std::vector<Change>& changes) {

@@ -70,6 +70,8 @@ class BaseView {
   virtual ~BaseView() = default;
   // Keys of `space` from `from` on (inclusive), ascending.
   virtual Status scan(Space space, ByteView from, const Visitor& visit) const = 0;
+  // The default is a scan.
+  virtual Result<std::optional<std::string>> get(Space space, ByteView key) const;
 };
 
 // Work on what the base holds that needs none of what is above it: the changes to make, sorted as

@@ -38,6 +38,9 @@ constexpr Micros kMergeRetry = 10 * kSecond;
 // Checkpoints that follow each other this closely limit the write rate, so they keep their
 // priority.
 constexpr Micros kBusyInterval = 3 * kSecond;
+// A store that logs more during DiskThreadOptions::rest_after is between two checkpoints. It would
+// soon need the space and the mapped pages again.
+constexpr std::uint64_t kRestingLogBytesMax = 1024 * 1024;
 constexpr int kExitDisk = 74;  // EX_IOERR
 
 // Afterwards nobody knows what the disk holds, so nothing may be answered any more, not even by a
@@ -360,6 +363,12 @@ void DiskThread::Shared::keeper_loop() {
   ::pthread_setname_np(::pthread_self(), "capstan-keeper");
   constexpr Clock::time_point kNever = Clock::time_point::max();
   Clock::time_point rest_at = kNever, maintain_at = Clock::now();
+  std::uint64_t logged = 0;  // when rest_at was set
+  const auto postpone_rest = [&] {
+    rest_at = Clock::now() + microseconds(options.rest_after);
+    const std::scoped_lock lock(mutex);
+    logged = figures.bytes;
+  };
   for (;;) {
     KeeperJob job;
     {
@@ -368,11 +377,14 @@ void DiskThread::Shared::keeper_loop() {
       if (std::min(rest_at, maintain_at) == kNever) {
         keeper_wakes.wait(lock, work);
       } else if (!keeper_wakes.wait_until(lock, std::min(rest_at, maintain_at), work)) {
+        const bool is_loaded = figures.bytes - logged > kRestingLogBytesMax;
         lock.unlock();
         if (maintain_at <= rest_at) {
           const std::optional<Micros> delay = maintain();
           maintain_at = delay ? Clock::now() + microseconds(*delay) : kNever;
-          if (delay == 0) rest_at = maintain_at + microseconds(options.rest_after);
+          if (delay == 0) postpone_rest();
+        } else if (is_loaded) {
+          postpone_rest();
         } else {
           rest_at = kNever;
           if (base.bytes_used() > base.bytes_live() + base.bytes_live() / 4) reclaim();
@@ -392,7 +404,7 @@ void DiskThread::Shared::keeper_loop() {
     }
     if (job.run && !run_job(std::move(job))) return;  // later jobs build on this one
     maintain_at = Clock::now();
-    rest_at = maintain_at + microseconds(options.rest_after);
+    postpone_rest();
   }
 }
 

@@ -91,6 +91,15 @@ struct Opened : Layout {
   std::uint64_t map_bytes = 0;
 };
 
+Result<std::optional<std::string>> verified_value(Space space, ByteView key,
+                                                  const StoredKey& stored, ByteView record) {
+  const Result<Row> row = row_of(space, stored.view(), record);
+  if (!row) return std::unexpected(row.error());
+  if (row->key != key)
+    return fail(ErrorCode::kCorrupt, "base.lmdb: record belongs to a different key");
+  return std::string(row->value);
+}
+
 class LmdbView;
 
 class LmdbBase final : public Base {
@@ -245,6 +254,16 @@ class LmdbView final : public BaseView {
     const Inside inside(base_.directory_.c_str());
     SpaceCursor cursor(reader_, space);
     return lmdb::run({space, from, {}, Way::kUp, visit, &groups_}, cursor);
+  }
+  // A scan would read a block of every run.
+  Result<std::optional<std::string>> get(Space space, ByteView key) const override {
+    const Inside inside(base_.directory_.c_str());
+    const StoredKey stored(key, reader_.layout().salt);
+    ByteView record;
+    const int code = reader_.find(space, stored.view(), record);
+    if (code == MDB_NOTFOUND) return std::nullopt;
+    if (code != 0) return failed("get", code);
+    return verified_value(space, key, stored, record);
   }
 
  private:
@@ -457,11 +476,7 @@ Result<std::optional<std::string>> LmdbBase::get(Space space, ByteView key) cons
   if (record.size() > file_->page_bytes && file_->exceeds_memory) {
     lookups_.read_value(*reader_, space, key);
   }
-  const Result<Row> row = row_of(space, stored.view(), record);
-  if (!row) return std::unexpected(row.error());
-  if (row->key != key)
-    return fail(ErrorCode::kCorrupt, "base.lmdb: record belongs to a different key");
-  return std::string(row->value);
+  return verified_value(space, key, stored, record);
 }
 
 // The scan takes the cursor, because its visitor may start another scan.

@@ -10,23 +10,13 @@
 namespace capstan::cp {
 namespace {
 
-Result<std::optional<std::string>> row_of(const BaseView& base, Space space, ByteView key) {
-  std::optional<std::string> found;
-  const Status scanned = base.scan(space, key, [&](ByteView at, ByteView value) {
-    if (at == key) found = value;
-    return false;
-  });
-  if (!scanned) return std::unexpected(scanned.error());
-  return found;
-}
-
 // Erases the tombstone of the delete at `place`, unless the key has changed since.
 Status erase_tombstone(const BaseView& base, Place place, std::vector<Change>& changes) {
-  const auto change = row_of(base, Space::kHistory, history_key(place));
+  const auto change = base.get(Space::kHistory, history_key(place));
   if (!change) return std::unexpected(change.error());
   CAPSTAN_ASSERT(change->has_value());
   const ByteView key = decode_change(**change).key;
-  const auto tombstone = row_of(base, Space::kGone, key);
+  const auto tombstone = base.get(Space::kGone, key);
   if (!tombstone) return std::unexpected(tombstone.error());
   if (!*tombstone) return {};
   Reader in(**tombstone);

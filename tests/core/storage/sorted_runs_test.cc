@@ -111,6 +111,8 @@ struct RunStore {
     const auto at = model.find(key);
     const auto expected = at == model.end() ? std::nullopt : std::optional(at->second);
     REQUIRE((base->get(Space::kNow, key).value() == expected));
+    if (xxh3(key) % 8 != 0) return;  // a view takes long to open
+    REQUIRE((base->view().value()->get(Space::kNow, key).value() == expected));
   }
   void check_all() const {
     check_range("", "", SIZE_MAX);
