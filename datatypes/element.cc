@@ -108,7 +108,9 @@ std::string collections_from(ByteView key) {
 std::string collection_name(ByteView key, DataType type, std::uint64_t generation) {
   const char letter = static_cast<char>(type);
   if (generation == 0 && !key.contains('\0')) {
-    return concat(kElementArea, key, kEnd, ByteView(&letter, 1));
+    std::string name;
+    append_all(name, kElementArea, key, kEnd, ByteView(&letter, 1));
+    return name;
   }
   std::string name(kElementArea);
   put_name(name, key);

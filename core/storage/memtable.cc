@@ -6,7 +6,6 @@
 
 #include "core/storage/memtable_index.h"
 #include "core/util/check.h"
-#include "core/util/hash.h"
 #include "core/util/sliced_task.h"
 
 namespace capstan {
@@ -23,8 +22,9 @@ constexpr std::size_t kGrowthStepsPerRow = 3 * 24 + 8;
 // small row, such as a delete. The memory target has a reserve for the first rows.
 constexpr std::size_t kRowOverheadBytes = 96, kRowsWithoutOverhead = 128 * 1024;
 
-std::uint64_t hash_of(Space space, ByteView key) {
-  return xxh3(key, static_cast<std::uint64_t>(space) + 1);
+std::uint64_t hash_of(Space space, const HashedKey& key) {
+  // The rows of one key in several spaces get neighbouring slots.
+  return key.hash() + static_cast<std::uint64_t>(space);
 }
 
 // A pass over many rows prefetches this far ahead. The key of a row follows it in the arena.
@@ -164,7 +164,7 @@ Memtable::Row* Memtable::new_row(Space space, ByteView key) {
                           .capacity = 0};
 }
 
-void Memtable::set(Space space, ByteView key, std::optional<ByteView> value) {
+void Memtable::set(Space space, const HashedKey& key, std::optional<ByteView> value) {
   if (comes_in_order(space)) {
     if (!run_.empty() && run_.back().first >= key) {
       const auto at = std::ranges::lower_bound(run_, key, {}, &Run::value_type::first);
@@ -178,7 +178,10 @@ void Memtable::set(Space space, ByteView key, std::optional<ByteView> value) {
     run_.emplace_back(row->key, row);
     return;
   }
-  if (!savepoint_ && is_last_found(space, key)) return store(*last_found_, value);
+  if (is_last_found(space, key)) {
+    if (savepoint_) save_for_undo(*last_found_, value);
+    return store(*last_found_, value);
+  }
   if (rows_.size() * 3 >= slots_.size() * 2) grow();
   const std::uint64_t hash = hash_of(space, key);
   const std::size_t at = slot_of(hash, space, key);
@@ -195,7 +198,7 @@ void Memtable::set(Space space, ByteView key, std::optional<ByteView> value) {
   store(*slot.row, value);
 }
 
-const Memtable::Row* Memtable::find(Space space, ByteView key) const {
+const Memtable::Row* Memtable::find(Space space, const HashedKey& key) const {
   if (comes_in_order(space)) {
     if (run_.empty() || key < run_.front().first) return nullptr;
     // A key begins with its revision, and most revisions have one row.
@@ -221,6 +224,10 @@ const Memtable::Row* Memtable::find(Space space, ByteView key) const {
   if (slots_.empty()) return nullptr;
   if (is_last_found(space, key)) return last_found_;
   return last_found_ = slots_[slot_of(hash_of(space, key), space, key)].row;
+}
+
+void Memtable::prefetch_slot(Space space, const HashedKey& key) const {
+  if (!slots_.empty()) __builtin_prefetch(&slots_[hash_of(space, key) & (slots_.size() - 1)]);
 }
 
 void Memtable::expect(Space space, std::span<const ByteView> keys) const {

@@ -27,6 +27,7 @@
 #include <vector>
 
 #include "core/storage/base.h"
+#include "core/storage/hashed_key.h"
 #include "core/util/huge_pages.h"
 
 namespace capstan {
@@ -53,8 +54,9 @@ class Memtable final : public ChangeSource {
   Memtable();
   ~Memtable() override;
 
-  void set(Space space, ByteView key, std::optional<ByteView> value);
-  const Row* find(Space space, ByteView key) const;
+  void set(Space space, const HashedKey& key, std::optional<ByteView> value);
+  const Row* find(Space space, const HashedKey& key) const;
+  void prefetch_slot(Space space, const HashedKey& key) const;
   // These keys are about to be looked for: their rows come from memory meanwhile, all at once. Up
   // to kExpectedMax of them.
   static constexpr std::size_t kExpectedMax = 16;

@@ -49,7 +49,8 @@ bool MemtableIndex::update(std::span<Row* const> rows, ByteView from, ByteView t
   }
   // In key order, an insertion needs no search or follows a path that is still in the CPU cache.
   if (batch_.size() > 1) sort_by_key(batch_, 0);
-  for (const SortItem& item : batch_) insert(*item.row);
+  Position previous{.leaf = SIZE_MAX};
+  for (const SortItem& item : batch_) previous = insert(*item.row, previous);
   batch_.clear();
   if (batch_.capacity() > kKeptBatchRows) batch_.shrink_to_fit();
   return !has_deferred && seen_ == rows.size();
@@ -61,23 +62,29 @@ MemtableIndex::Position MemtableIndex::lower_bound(ByteView key) const {
   return {leaf, count_below(leaves_[leaf].rows, key, [](const Row* row) { return row->key; })};
 }
 
-void MemtableIndex::insert(const Row& row) {
+MemtableIndex::Position MemtableIndex::insert(const Row& row, Position previous) {
   constexpr std::size_t kLeafRowsMin = 128, kLeavesPerLeafRow = 16;
   ++insertions_;
   const bool is_last = leaves_.empty() || leaves_.back().last_key < row.key;
   if (leaves_.empty()) leaves_.emplace_back();
-  const Position at =
-      is_last ? Position{leaves_.size() - 1, leaves_.back().rows.size()} : lower_bound(row.key);
+  Position at{previous.leaf, previous.row + 1};
+  if (is_last) {
+    at = {leaves_.size() - 1, leaves_.back().rows.size()};
+  } else if (at.leaf >= leaves_.size() || at.row >= leaves_[at.leaf].rows.size() ||
+             leaves_[at.leaf].rows[at.row]->key < row.key) {
+    at = lower_bound(row.key);
+  }
   Leaf& leaf = leaves_[at.leaf];
   leaf.rows.insert(iterator_at(leaf.rows, at.row), &row);
   if (is_last) leaf.last_key = row.key;
   // A split moves the following leaves, so the leaves of a large index hold more rows.
-  if (leaf.rows.size() < std::max(kLeafRowsMin, leaves_.size() / kLeavesPerLeafRow)) return;
+  if (leaf.rows.size() < std::max(kLeafRowsMin, leaves_.size() / kLeavesPerLeafRow)) return at;
   const std::size_t kept = leaf.rows.size() / 2;
   Leaf upper{leaf.last_key, {iterator_at(leaf.rows, kept), leaf.rows.end()}};
   leaf.rows.resize(kept);
   leaf.last_key = leaf.rows.back()->key;
   leaves_.insert(iterator_at(leaves_, at.leaf + 1), std::move(upper));
+  return at;
 }
 
 void MemtableIndex::remove_newest(const Row& row, std::size_t rows_left) {

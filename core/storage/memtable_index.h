@@ -48,7 +48,9 @@ class MemtableIndex {
 
   // Of the first key that is not smaller. If there is none, `leaf` is the number of leaves.
   Position lower_bound(ByteView key) const;
-  void insert(const Row& row);
+  // `previous` is the position of a smaller key, or of no row. The result is such a position for
+  // the next larger key.
+  Position insert(const Row& row, Position previous);
 
   const Space space_;
   std::size_t seen_ = 0;

@@ -4,7 +4,6 @@
 #include <array>
 
 #include "core/util/check.h"
-#include "core/util/hash.h"
 
 namespace capstan {
 
@@ -33,9 +32,6 @@ struct RecentReads::Set {
   std::array<std::uint64_t, kWays> hashes{}, used{};
   std::array<Entry, kWays> entries;
 };
-
-RecentReads::RowId::RowId(Space of_space, ByteView name)
-    : space(of_space), key(name), hash(xxh3(name)) {}
 
 RecentReads::RecentReads() : sets_(std::make_unique_for_overwrite<Set[]>(Set::kCount)) {}
 RecentReads::RecentReads(RecentReads&&) noexcept = default;

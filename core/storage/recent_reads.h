@@ -16,6 +16,7 @@
 #include <string>
 
 #include "core/storage/base.h"
+#include "core/storage/hashed_key.h"
 
 namespace capstan {
 
@@ -24,7 +25,7 @@ class RecentReads {
   using Value = std::optional<std::string>;
 
   struct RowId {
-    RowId(Space of_space, ByteView name);
+    RowId(Space of_space, const HashedKey& name) : space(of_space), key(name), hash(name.hash()) {}
     Space space;
     ByteView key;
     std::uint64_t hash;

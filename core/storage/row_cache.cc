@@ -4,8 +4,6 @@
 #include <cstring>
 #include <utility>
 
-#include "core/util/hash.h"
-
 namespace capstan {
 namespace {
 
@@ -18,8 +16,8 @@ std::size_t cached_row_size(const char* row) {
 
 }  // namespace
 
-std::size_t RowCache::index_of(ByteView key) const {
-  return (xxh3(key) >> 32) * buckets_.size() >> 32;
+std::size_t RowCache::index_of(const HashedKey& key) const {
+  return (key.hash() >> 32) * buckets_.size() >> 32;
 }
 
 RowCache::Found RowCache::search(const Bucket& bucket, ByteView key) {
@@ -39,15 +37,16 @@ void RowCache::remove(Bucket& bucket, Found row) {
   std::memmove(at, at + row.size, bucket.used - row.at);
 }
 
-std::optional<ByteView> RowCache::find(ByteView key) const {
+std::optional<ByteView> RowCache::find(const HashedKey& key) const {
   if (buckets_.empty()) return std::nullopt;
   const Bucket& bucket = buckets_[index_of(key)];
+  __builtin_prefetch(&bucket.rows.back());
   const Found row = search(bucket, key);
   if (row.size == 0) return std::nullopt;
   return ByteView(&bucket.rows[row.at], row.size).substr(kCachedSizesBytes + key.size());
 }
 
-void RowCache::erase(ByteView key) {
+void RowCache::erase(const HashedKey& key) {
   if (buckets_.empty()) return;
   Bucket& bucket = buckets_[index_of(key)];
   remove(bucket, search(bucket, key));
@@ -65,7 +64,7 @@ void RowCache::grow_step() {
   new_keys_ = 0;
 }
 
-void RowCache::store(ByteView key, ByteView value) {
+void RowCache::store(const HashedKey& key, ByteView value) {
   constexpr std::size_t kRoom = sizeof(Bucket::rows);
   const std::size_t size = kCachedSizesBytes + key.size() + value.size();
   if (size > kRoom || buckets_max_ == 0) return erase(key);
@@ -91,7 +90,7 @@ void RowCache::store(ByteView key, ByteView value) {
   bucket.used = static_cast<std::uint8_t>(size + kept);
 }
 
-void RowCache::prefetch(ByteView key) const {
+void RowCache::prefetch(const HashedKey& key) const {
   if (buckets_.empty()) return;
   const Bucket& bucket = buckets_[index_of(key)];
   __builtin_prefetch(&bucket.used);

@@ -7,6 +7,7 @@
 #include <cstdint>
 #include <optional>
 
+#include "core/storage/hashed_key.h"
 #include "core/util/huge_pages.h"
 #include "core/util/types.h"
 
@@ -18,11 +19,11 @@ class RowCache {
   explicit RowCache(std::size_t bytes_max = 0) : buckets_max_(bytes_max / sizeof(Bucket)) {}
 
   // The view is valid until the next change.
-  std::optional<ByteView> find(ByteView key) const;
+  std::optional<ByteView> find(const HashedKey& key) const;
   // A row that does not fit a bucket is erased instead.
-  void store(ByteView key, ByteView value);
-  void erase(ByteView key);
-  void prefetch(ByteView key) const;
+  void store(const HashedKey& key, ByteView value);
+  void erase(const HashedKey& key);
+  void prefetch(const HashedKey& key) const;
   // Also frees the memory.
   void clear() { *this = RowCache(buckets_max_ * sizeof(Bucket)); }
 
@@ -37,7 +38,7 @@ class RowCache {
   };
 
   void grow_step();
-  std::size_t index_of(ByteView key) const;
+  std::size_t index_of(const HashedKey& key) const;
   static Found search(const Bucket& bucket, ByteView key);
   static void remove(Bucket& bucket, Found row);
 

@@ -91,7 +91,7 @@ void Table::request_index(ByteView name) const {
   if (index_requests_.size() < kRequestsMax) index_requests_.emplace(name);
 }
 
-void Table::put(Space space, ByteView key, ByteView value) {
+void Table::put(Space space, const HashedKey& key, ByteView value) {
   count_row_access(key.size() + value.size());
   begin_change();
   if (ErasedRanges& erased = erased_in(space); !erased.empty()) erased.exclude(key);
@@ -99,32 +99,33 @@ void Table::put(Space space, ByteView key, ByteView value) {
   active_->set(space, key, value);
   cache(space, key, value);
 }
-void Table::erase(Space space, ByteView key) {
+void Table::erase(Space space, const HashedKey& key) {
   count_row_access(key.size());
   begin_change();
   active_->set(space, key, std::nullopt);
   cache(space, key, std::nullopt);
 }
 
-void Table::cache(Space space, ByteView key, std::optional<ByteView> value) const {
+void Table::cache(Space space, const HashedKey& key, std::optional<ByteView> value) const {
   if (space != Space::kNow) return;
   value && value->empty() ? key_index_.erase(key) : key_index_.store(key, value.value_or(""));
 }
 
-std::optional<ByteView> Table::find_cached(Space space, ByteView key) const {
+std::optional<ByteView> Table::find_cached(Space space, const HashedKey& key) const {
   if (space != Space::kNow) return std::nullopt;
+  active_->prefetch_slot(space, key);  // for a miss, or for the write that often follows
   const std::optional<ByteView> value = key_index_.find(key);
   if (value) work_ += kTableRowWork + key.size() + value->size();
   return value;
 }
 
-const Memtable::Row* Table::find(Space space, ByteView key) const {
+const Memtable::Row* Table::find(Space space, const HashedKey& key) const {
   work_ += kTableRowWork + key.size();
   const Memtable::Row* const row = active_->find(space, key);
   return row != nullptr || frozen_ == nullptr ? row : frozen_->find(space, key);
 }
 
-std::optional<std::string> Table::get(Space space, ByteView key) const {
+std::optional<std::string> Table::get(Space space, const HashedKey& key) const {
   std::optional<std::string> found;
   if (const std::optional<ByteView> cached = find_cached(space, key)) {
     if (!cached->empty()) found.emplace(*cached);
@@ -161,7 +162,7 @@ void Table::count_backend_access() const {
   SlicedTask::count_work(SlicedTask::kSliceWork / kColdAccessesPerSlice);
 }
 
-std::optional<std::string> Table::get_from_base(Space space, ByteView key) const {
+std::optional<std::string> Table::get_from_base(Space space, const HashedKey& key) const {
   // The frozen memtable hides every row that a running checkpoint changes.
   std::optional<RecentReads::RowId> row;
   if (recent_reads_ && (space == Space::kCell || space == Space::kTally)) row.emplace(space, key);

@@ -50,14 +50,14 @@ class Table {
   // Asserts from now on that the table does not change while a job of `task` is suspended.
   void guard(const SlicedTask& task) { task_ = &task; }
 
-  void put(Space space, ByteView key, ByteView value);
-  void erase(Space space, ByteView key);
+  void put(Space space, const HashedKey& key, ByteView value);
+  void erase(Space space, const HashedKey& key);
 
-  std::optional<std::string> get(Space space, ByteView key) const;
+  std::optional<std::string> get(Space space, const HashedKey& key) const;
   // The same without a copy: shows the value, if there is one. The table must not be changed by the
   // visitor.
   template <class Show>
-  void show(Space space, ByteView key, const Show& show) const {
+  void show(Space space, const HashedKey& key, const Show& show) const {
     if (const std::optional<ByteView> cached = find_cached(space, key)) {
       // A read by the visitor can change the cache.
       if (!cached->empty()) show(ByteView(std::string(*cached)));
@@ -137,10 +137,10 @@ class Table {
   void begin_change();
   void load_all(Space space, std::span<const ByteView> keys) const;
   void count_backend_access() const;
-  std::optional<ByteView> find_cached(Space space, ByteView key) const;
-  void cache(Space space, ByteView key, std::optional<ByteView> value) const;
-  const Memtable::Row* find(Space space, ByteView key) const;
-  std::optional<std::string> get_from_base(Space space, ByteView key) const;
+  std::optional<ByteView> find_cached(Space space, const HashedKey& key) const;
+  void cache(Space space, const HashedKey& key, std::optional<ByteView> value) const;
+  const Memtable::Row* find(Space space, const HashedKey& key) const;
+  std::optional<std::string> get_from_base(Space space, const HashedKey& key) const;
   void failed(const Error& error) const;
   void scan_in_slices(Space space, ByteView from, ByteView to, bool backwards,
                       const Visitor& visit) const;

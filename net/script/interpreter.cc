@@ -215,7 +215,7 @@ DataResult interpret(const ScriptCall& call, ScriptHost& host) {
     host.abort(Reason::kOverloaded, kNoSandbox);
     return {};
   }
-  const auto loaded = sandbox->load(call.source, host.version_4());
+  const auto loaded = sandbox->load(call.source, host.version_4(), call.shared);
   if (!loaded) return refuse_source(call, host, loaded.error());
   sandbox->limit_steps(host.budget().instructions(), host.budget().instructions_max());
   if (host.version_4()) sandbox->charge_later(100 + call.source.size() / 16);  // for the image

@@ -173,17 +173,25 @@ std::expected<LuaSandbox::Compiled, CompileError> LuaSandbox::compile(ByteView s
   const int pause = lua_gc(lua_, LUA_GCSETPAUSE, arena_.used() < 1024 * kKiB ? 1000 : 200);
   lua_gc(lua_, LUA_GCCOLLECT, 0);
   lua_gc(lua_, LUA_GCSETPAUSE, pause);
+  // Every run would otherwise rehash a table that is nearly full.
+  if (version_4_) reserve_strings(lua_, std::min<std::size_t>(8 + source.size() / 64, 256));
   set_hook();
   return Compiled{
       std::string(source), arena_.image(), version_4_, {.largest_block = run_.largest_block}};
 }
 
-std::expected<lua_State*, CompileError> LuaSandbox::load(ByteView source, bool version_4) {
+std::expected<lua_State*, CompileError> LuaSandbox::load(ByteView source, bool version_4,
+                                                         const std::shared_ptr<const void>& owner) {
   version_4_ = version_4;
   rand48.reset();
-  const std::uint64_t hash = xxh3(source);
+  std::uint64_t& hash = likely_hashes_[source.size() % likely_hashes_.size()];
   auto cached = cache_.find(hash);
-  if (cached == cache_.end() || cached->second.source != source ||
+  const bool is_known = owner && cached != cache_.end() && cached->second.owner.lock() == owner;
+  if (!is_known) {
+    hash = xxh3(source);
+    cached = cache_.find(hash);
+  }
+  if (cached == cache_.end() || (!is_known && cached->second.source != source) ||
       cached->second.version_4 != version_4) {
     auto compiled = compile(source);
     if (!compiled) return std::unexpected(std::move(compiled.error()));
@@ -194,6 +202,7 @@ std::expected<lua_State*, CompileError> LuaSandbox::load(ByteView source, bool v
     cached_bytes_ += source.size() + compiled->image.size();
     cached = cache_.insert_or_assign(hash, *std::move(compiled)).first;
   }
+  if (!is_known) cached->second.owner = owner;
   arena_.restore(cached->second.image);
   run_ = cached->second.run;
   return lua_;

@@ -49,7 +49,9 @@ class LuaSandbox {
   static LuaSandbox* running_at(const void* address);
 
   // Starts a run, with the script as the only value on the stack. The error is the compiler's.
-  std::expected<lua_State*, CompileError> load(ByteView source, bool version_4);
+  // `owner` keeps `source` unchanged. Its later runs then need not read the source.
+  std::expected<lua_State*, CompileError> load(ByteView source, bool version_4,
+                                               const std::shared_ptr<const void>& owner = {});
   bool version_4() const { return version_4_; }
   // lua_pcall() with a handler that notes error_line(). Returns false after an error.
   bool protected_call(int arguments, int results);
@@ -88,6 +90,7 @@ class LuaSandbox {
     std::string source, image;
     bool version_4;
     Run run;
+    std::weak_ptr<const void> owner = {};  // of a copy of the source
   };
 
   explicit LuaSandbox(char* memory);
@@ -110,6 +113,7 @@ class LuaSandbox {
   std::array<std::string, 4> library_images_;          // without a script; built on demand
   std::unordered_map<std::uint64_t, Compiled> cache_;  // by the hash of the source
   std::size_t cached_bytes_ = 0;
+  std::array<std::uint64_t, 61> likely_hashes_{};  // of a source, by its size
 };
 
 // Like luaL_checklstring().
@@ -121,6 +125,8 @@ bool has_hash_part(lua_State* lua, int index);
 
 // Interns a string by a hash of all its bytes, and adds the work to `steps` (lua_strings.cc).
 void* intern_fully_hashed(lua_State* lua, ByteView text, std::uint64_t& steps);
+// Grows the string table until it has room for so many more strings.
+void reserve_strings(lua_State* lua, std::size_t count);
 
 // Each adds to the globals.
 void open_standard_library(lua_State* lua, bool with_math);  // lua_library.cc

@@ -3,6 +3,7 @@
 // The library hashes at most 32 bytes of a string, so jobs from one template all collide. From
 // cluster version 4, every string that it would hash partly comes here instead (lua_charges.cc).
 #include <array>
+#include <bit>
 #include <cstddef>
 #include <cstdint>
 #include <new>
@@ -55,6 +56,12 @@ std::uint32_t hash_of_all_bytes(ByteView text) {
 }
 
 }  // namespace
+
+void reserve_strings(lua_State* lua, std::size_t count) {
+  const GlobalLayout& global = *reinterpret_cast<ThreadLayout*>(lua)->global;
+  const std::size_t chains = std::bit_ceil(global.strings + count);
+  if (chains > global.chain_count) resize_string_table(lua, static_cast<int>(chains));
+}
 
 void* intern_fully_hashed(lua_State* lua, ByteView text, std::uint64_t& steps) {
   GlobalLayout& global = *reinterpret_cast<ThreadLayout*>(lua)->global;
