@@ -46,13 +46,13 @@ void Moments::changed(const std::optional<std::string>& moment) {
   if (moment) next_ = std::min(next_, static_cast<std::int64_t>(score_of(*moment).value_or(0)));
 }
 
-std::vector<std::string> Moments::due(std::int64_t upto, const Ours& ours) const {
-  constexpr std::size_t kKeysMax = 1024;
+std::vector<std::string> Moments::due(std::int64_t upto, const Ours& ours,
+                                      std::size_t keys_max) const {
   std::vector<std::string> keys;
   std::size_t bytes = 0;
   if (!any_ || upto < next_) return keys;
   each_ending(table_, std::exchange(next_, kNever), kNever - 1, [&](ByteView key, std::int64_t ms) {
-    const bool enough = ms > upto || keys.size() == kKeysMax || bytes > kEntryBytesMax;
+    const bool enough = ms > upto || keys.size() == keys_max || bytes > kEntryBytesMax;
     if (!enough && ours && !ours(key)) return true;
     next_ = std::min(next_, ms);
     if (enough) return false;

@@ -50,7 +50,8 @@ class Moments {
   // Keys whose moment has come by then, the first first; as many as may go at once. Without `ours`
   // all are; whoever has it calls load() where it says something else from now on.
   using Ours = std::function<bool(ByteView key)>;
-  std::vector<std::string> due(std::int64_t upto, const Ours& ours = {}) const;
+  std::vector<std::string> due(std::int64_t upto, const Ours& ours = {},
+                               std::size_t keys_max = 1024) const;
 
  private:
   const Table& table_;

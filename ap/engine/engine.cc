@@ -212,14 +212,22 @@ bool Engine::State::sweep() {
        .may_be_tentative = config.cluster_version() >= ClusterVersion::k4 &&
                            !replica.has_staged_sync() && !mutants::expiry_awaits_all});
   if (stop != Stop::kNo || !may_reclaim() || !checkpointer.has_room()) return false;
-  const auto first = std::ranges::find_if(present, [this](const Member& member) {
-    return member.id == config.self || membership.reachable(member.id);
-  });
-  const Micros delay = first != present.end() && first->id == config.self ? 0 : kLeft;
+  const auto rank = static_cast<std::size_t>(
+      std::count_if(present.begin(), std::ranges::find(present, config.self, &Member::id),
+                    [this](const Member& member) { return membership.reachable(member.id); }));
+  const Micros delay = rank == 0 ? 0 : kLeft;
+  const auto may_expire = [&] {
+    if (rank == 0 || mutants::standby_joins_backlog) return true;
+    return standby.may_expire(
+        replica.moments().due((upto - delay) / kMillisecond, {}, ExpiryStandby::kBacklogKeys), rank,
+        clock.now().monotonic);
+  };
   const bool prepared = !replica.moments().any() || reclaimer.prepare_expiry_scan();
   if (prepared) {
     reclaimer.advance();
-    reclaimer.expire(upto - delay);
+    if (may_expire() && reclaimer.expire(upto - delay)) {
+      next_sweep = clock.now().monotonic + kMillisecond;
+    }
   }
   reclaimer.finalize(delay);
   if (reclaimer.is_exhausted()) next_sweep = clock.now().monotonic + kBacklogInterval;

@@ -18,6 +18,7 @@
 #include "ap/engine/engine.h"
 #include "ap/engine/episodes.h"
 #include "ap/engine/expiry_horizon.h"
+#include "ap/engine/expiry_standby.h"
 #include "ap/engine/fates.h"
 #include "ap/engine/heartbeat_trigger.h"
 #include "ap/engine/held_requests.h"
@@ -176,6 +177,7 @@ struct Engine::State {
   std::vector<KeyEvent> told;        // durable since the last turn
   std::uint64_t asked = 0;           // the tick at which all peers were last asked for a heartbeat
   Micros pushed_at = 0;              // when this node last pushed its writes
+  ExpiryStandby standby;
   std::optional<Micros> next_sweep;  // set while the reclaimer has a backlog
 
   std::move_only_function<void()> stop_done;

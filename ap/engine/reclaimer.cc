@@ -129,17 +129,22 @@ std::optional<std::uint64_t> Reclaimer::deleted_keys_if_few() const {
 
 // ---- Causes of a sweep --------------------------------------------------------------------------
 
-void Reclaimer::expire(Micros upto) {
-  if (!replica_.moments().any()) return;
+bool Reclaimer::expire(Micros upto) {
+  if (!replica_.moments().any()) return false;
   // An expiry row can be merged before its key. It would look like the TTL of a replaced value.
-  if (replica_.is_publishing() && !mutants::expiry_during_sync) return;
+  if (replica_.is_publishing() && !mutants::expiry_during_sync) return false;
   take_notices();
   Executed done;
   ReplicaData store(replica_, table_, done);
-  const std::vector<std::string> keys = replica_.moments().due(upto / kMillisecond);
+  // A key and its deadline take two revisions. A key that waits for a sweep stays due, and must not
+  // hide the others.
+  const Revision before = replica_.revision();
+  const std::size_t allowed = kExpiriesMin + (before.value - expired_at_.value) / 2;
+  const std::size_t listed = std::min(allowed + sweeps_.size(), 2 * kRowsPerIteration);
+  const std::vector<std::string> keys = replica_.moments().due(upto / kMillisecond, {}, listed);
   KeyPrefetch prefetch(table_, keys);
   for (const std::string& key : keys) {
-    if (left_ == 0) return;  // the remaining keys are due again
+    if (left_ == 0) break;  // the remaining keys are due again
     prefetch.advance();
     if (is_client_collection(key)) {
       if (prepare_scan(Space::kCell, left_)) data::reclaim(store, key, left_);
@@ -154,6 +159,8 @@ void Reclaimer::expire(Micros upto) {
     }
     replica_.cut_if_large();
   }
+  expired_at_ = replica_.revision();
+  return keys.size() == listed && expired_at_ != before;
 }
 
 void Reclaimer::advance() {

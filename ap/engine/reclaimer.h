@@ -34,6 +34,7 @@ class Reclaimer {
  public:
   // An iteration visits about this many rows in the background, which takes a few milliseconds.
   static constexpr std::size_t kRowsPerIteration = 512;
+  static constexpr std::size_t kExpiriesMin = 64;  // of a call of expire() that follows no write
 
   Reclaimer(Replica& replica, const Table& table, MarkResolver& marks)
       : replica_(replica), table_(table), marks_(marks) {}
@@ -43,8 +44,10 @@ class Reclaimer {
   bool is_exhausted() const { return left_ == 0; }
   // Does a bounded part of the sorting that a scan of the expiry times needs. True: it is complete.
   bool prepare_expiry_scan() { return prepare_scan(Space::kOrder, left_); }
-  // Sweeps the keys whose deadline is not later than `upto`.
-  void expire(Micros upto);
+  // Sweeps some keys whose deadline is not later than `upto`. Returns whether more may be due.
+  // Their number follows the writes since the last call, so a backlog shrinks without starving the
+  // clients.
+  bool expire(Micros upto);
   // See MarkResolver::finalize_stable().
   void finalize(Micros delay) { marks_.finalize_stable(delay, left_); }
   // Continues the sweeps of sealed and deleted keys.
@@ -122,6 +125,7 @@ class Reclaimer {
   const Table& table_;
   MarkResolver& marks_;
   std::size_t left_ = kRowsPerIteration;
+  Revision expired_at_;  // of the replica, after the last call of expire()
   std::map<std::string, Sweep> sweeps_;
   std::set<std::pair<Micros, std::string>> queue_;  // each sweep, by its due time
 };

@@ -133,6 +133,7 @@ TEST_CASE("mutants: every broken rule of the replica is caught") {
       {&mutants::contents_not_awaited, read_precedes_restored_contents},
       {&mutants::local_renewal_awaited, renewing_node_stops_during_heal},
       {&mutants::expiry_awaits_all, cache_runs_while_member_is_away},
+      {&mutants::standby_joins_backlog, [] { return expire_backlog(false); }},
       {&mutants::earlier_incarnations_assumed, expiry_precedes_earlier_incarnation},
       {&mutants::hidden_rows_skipped,
        [] {

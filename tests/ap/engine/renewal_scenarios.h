@@ -140,6 +140,33 @@ inline std::string cache_runs_while_member_is_away() {
   return "";
 }
 
+// Exactly one member must write the deletes of a long overdue backlog.
+inline std::string expire_backlog(bool first_member_hangs) {
+  EngineWorld world(3);
+  world.run(50);
+  for (int i = 0; i < 2000; ++i) redis(world, 0, "set k" + std::to_string(i) + " v px 20000");
+  world.run(50);
+  if (first_member_hangs) {
+    world.hold_disk(0, true);
+    world.ask(0, redis_txn("del k0"));
+    world.run(6 * kSecondTicks);
+  }
+  const auto writes = [&](std::size_t node) {
+    const Engine::Fingerprint state = world.engine(node).fingerprint();
+    return state.vector.of(state.actor);
+  };
+  const Sequence second = writes(1), third = writes(2);
+  for (std::size_t node = 0; node < 3; ++node) world.set_clock_error(node, 30 * kSecond);
+  world.run(12 * kSecondTicks);
+  if (world.status(2).keys > 0) return "expired keys stay";
+  // A standby may take the last few keys.
+  const auto has_helped = [&](std::size_t node, Sequence before) {
+    return writes(node).value - before.value > 100;
+  };
+  const bool is_single = has_helped(1, second) == first_member_hangs && !has_helped(2, third);
+  return is_single ? "" : "several members have expired the same keys";
+}
+
 // Node 2 has a write of node 0's second incarnation, but not yet those of the first.
 inline std::string expiry_precedes_earlier_incarnation() {
   EngineWorld world(3);

@@ -220,6 +220,8 @@ TEST_CASE("ap renewal: directed scenarios") {
   CHECK(read_precedes_restored_contents() == "");
   CHECK(renewing_node_stops_during_heal() == "");
   CHECK(cache_runs_while_member_is_away() == "");
+  CHECK(expire_backlog(false) == "");
+  CHECK(expire_backlog(true) == "");
   CHECK(expiry_precedes_earlier_incarnation() == "");
   CHECK(missed_renewal_expires_too() == "");
   CHECK(expired_window_meets_later_one() == "");
