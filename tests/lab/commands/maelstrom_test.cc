@@ -429,8 +429,12 @@ TEST_CASE("maelstrom: what was added to a set on any side of a cut is everywhere
 }
 
 TEST_CASE("maelstrom: what was added to a number on any side of a cut is its sum everywhere") {
-  MaelstromNetwork network(
-      {.nodes = 5, .flags = {"--workload=pn-counter"}, .seed = 5, .client_loss = 0});
+  // No request may time out, and the first ones wait for the start of their node.
+  MaelstromNetwork network({.nodes = 5,
+                            .flags = {"--workload=pn-counter"},
+                            .seed = 5,
+                            .client_loss = 0,
+                            .patience = 30 * kSecond});
   std::int64_t sum = 0;
   Clients clients(
       network, [&] { return Json{{"type", "add"}, {"delta", network.rng().between(-5, 9)}}; },
