@@ -102,6 +102,7 @@ std::string_view to_text(Reason reason);
 struct Refusal {
   Reason reason = Reason::kNone;
   std::string detail;
+  bool lacks_leader = false;  // see Reply
 };
 
 // ---- Data ---------------------------------------------------------------------------------------
@@ -429,6 +430,7 @@ struct Reply {
   Epoch epoch;            // 0: not said yet
   Durability durability = Durability::kSync;
   ConsistencyLevel level = ConsistencyLevel::kUnset;  // that applied; kUnset: the request has none
+  bool lacks_leader = false;  // the request failed while it waited for a Raft leader
   int replicas_have = 0, replicas_all = 0;  // writes: known to hold it at the time of the reply, of
   Micros age_at_least = -1;  // serializable reads without a leader: at least this old; -1: current
   ReplyBody body;

@@ -96,6 +96,7 @@ struct Context {
     out.outcome = Outcome::kFailed;
     out.reason = why.reason;
     out.detail = std::move(why.detail);
+    out.lacks_leader = why.lacks_leader;
     return out;
   }
 

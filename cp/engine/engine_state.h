@@ -103,7 +103,7 @@ struct Engine::State {
   LagMonitor lag{ctx, quorum};
   StallMonitor stalls{ctx, members, quorum, log};
   SpaceMonitor space{ctx, members, quorum, log};
-  StateVerifier verifier{ctx, members, quorum};
+  StateVerifier verifier{ctx, members};
   LeaderTransfer transfer{ctx, members};
   Reconfiguration reconfiguration{ctx, members, quorum};
   LogRetention retention{ctx, members, quorum, log};

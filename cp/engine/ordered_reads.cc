@@ -45,7 +45,8 @@ void OrderedReads::end_barrier(std::uint64_t covered, const Reply& reply) {
       reads_.push_back(std::move(entry));
     }
   }
-  for (Answer& answer : refused) answer(ctx_.refusal({reply.reason, reply.detail}));
+  for (Answer& answer : refused)
+    answer(ctx_.refusal({reply.reason, reply.detail, reply.lacks_leader}));
 }
 
 Read OrderedReads::take_first() {

@@ -70,7 +70,7 @@ std::string QuorumMonitor::unreachable_voters(std::string_view separator) const 
 }
 
 Refusal QuorumMonitor::refusal(std::string_view advice, Reason otherwise) const {
-  if (!lost()) return {otherwise, "refused: " + no_leader_text() + std::string(advice)};
+  if (!lost()) return {otherwise, "refused: " + no_leader_text() + std::string(advice), true};
   // A cluster that has not formed yet has not lost a quorum.
   return {is_forming() ? Reason::kRecovering : Reason::kNoQuorum,
           "refused: " + no_quorum_text() + std::string(advice)};

@@ -24,11 +24,12 @@ void StateCompare::heard(MemberId from, const StateDigest& theirs, Micros now) {
   }
 }
 
-void StateCompare::met(MemberId member, const Actor& life) {
+bool StateCompare::met(MemberId member, const Actor& life) {
   Other& other = others_[member];
-  if (other.life == life) return;
+  if (other.life == life) return false;
   other = {};
   other.life = life;
+  return true;
 }
 
 std::optional<std::uint64_t> StateCompare::ours_at(Index index) const {

@@ -41,7 +41,8 @@ class StateCompare {
   void reset() { ours_.clear(); }
   void heard(MemberId from, const StateDigest& theirs, Micros now);
   // Behind that member stands this life. With another than before, its state is another.
-  void met(MemberId member, const Actor& life);
+  // Returns true in that case.
+  bool met(MemberId member, const Actor& life);
 
   Verdict verdict(MemberId member, Micros now) const;
 

@@ -18,6 +18,7 @@ StateVerifier::Actions StateVerifier::tick() {
     for (MemberId peer : members_.peers()) ctx_.send(peer, digest);
   }
   for (MemberId peer : members_.peers()) {
+    known_since_.try_emplace(peer, ctx_.now.monotonic);
     const std::string text = warning(peer);
     if (text.empty()) {
       warned_.erase(peer);
@@ -75,7 +76,9 @@ std::string StateVerifier::warning(MemberId peer) const {
            ": one of them is corrupted. Find the node that differs from the majority. " +
            repair_advice("that node");
   }
-  const Micros silent = ctx_.since(std::max(verdict.equal_at, quorum_.started_at()));
+  const auto known = known_since_.find(peer);
+  if (known == known_since_.end()) return {};
+  const Micros silent = ctx_.since(std::max(verdict.equal_at, known->second));
   if (verdict.answer == StateCompare::Answer::kEqual || silent <= StateCompare::kFresh) return {};
   return "the state of " + members_.name_of(peer) + " has not been verified for " +
          seconds_text(silent) + ".";

@@ -5,13 +5,13 @@
 // no more replicas agree than differ, the correct state is unknown and all of them refuse.
 #pragma once
 
+#include <map>
 #include <optional>
 #include <set>
 #include <string>
 
 #include "cp/engine/context.h"
 #include "cp/engine/membership.h"
-#include "cp/engine/quorum_monitor.h"
 #include "cp/engine/state_compare.h"
 
 namespace capstan::cp {
@@ -23,14 +23,15 @@ class StateVerifier {
     std::optional<bool> alarm;  // raise (true) or clear (false) CORRUPT; repeated until it applies
   };
 
-  StateVerifier(const Context& ctx, const Membership& members, const QuorumMonitor& quorum)
-      : ctx_(ctx), members_(members), quorum_(quorum) {}
+  StateVerifier(const Context& ctx, const Membership& members) : ctx_(ctx), members_(members) {}
 
   void on_applied() {
     compare_.applied(ctx_.applied.index, ctx_.machine.fingerprint(), ctx_.now.monotonic);
   }
   void on_installed() { compare_.reset(); }
-  void on_hello(MemberId from, const Hello& hello) { compare_.met(from, hello.life); }
+  void on_hello(MemberId from, const Hello& hello) {
+    if (compare_.met(from, hello.life)) known_since_.erase(from);
+  }
   void on_digest(MemberId from, const StateDigest& digest) {
     compare_.heard(from, digest, ctx_.now.monotonic);
   }
@@ -47,8 +48,8 @@ class StateVerifier {
 
   const Context& ctx_;
   const Membership& members_;
-  const QuorumMonitor& quorum_;
   StateCompare compare_;
+  std::map<MemberId, Micros> known_since_;  // the first tick with the current incarnation
   std::set<MemberId> warned_;
   bool damaged_ = false;
   Micros alarm_changed_at_ = 0;

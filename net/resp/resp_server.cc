@@ -20,9 +20,9 @@ namespace capstan::net {
 namespace {
 
 // The word by which Redis's clients know a kind of error.
-std::string_view word_of(Outcome outcome, Reason reason) {
-  if (outcome == Outcome::kUnknown) return "UNKNOWN";
-  switch (reason) {
+std::string_view word_of(const Reply& reply) {
+  if (reply.outcome == Outcome::kUnknown) return "UNKNOWN";
+  switch (reply.lacks_leader ? Reason::kNoLeader : reply.reason) {
     case Reason::kNoQuorum:
     case Reason::kNoLeader:
     case Reason::kNotLeader:
@@ -58,7 +58,7 @@ bool is_node_failure(const Reply& reply, const Handler& node) {
   const bool lacks_replicas = reply.reason == Reason::kNoQuorum || reply.reason == Reason::kStale ||
                               reply.reason == Reason::kTimeout;
   if (reply.mode == Mode::kAp && lacks_replicas) return !node.accepts_writes();
-  const std::string_view word = word_of(reply.outcome, reply.reason);
+  const std::string_view word = word_of(reply);
   return reply.mode == Mode::kCp &&
          (word == "CLUSTERDOWN" || word == "UNKNOWN" || reply.reason == Reason::kTimeout);
 }
@@ -314,7 +314,7 @@ bool RespSession::yields_to_waiters(const RespCommand* command, const RespArgs& 
 // ---- Answers ------------------------------------------------------------------------------------
 
 std::string RespSession::error_of(const Reply& reply) {
-  std::string out(word_of(reply.outcome, reply.reason));
+  std::string out(word_of(reply));
   out += ' ';
   out += reply.detail.empty() ? default_sentence(reply.reason) : std::string_view(reply.detail);
   return out;

@@ -28,5 +28,14 @@ TEST_CASE_FIXTURE(test::FollowerRig,
   CHECK(reads.next_ready() == Index{1});
 }
 
+TEST_CASE_FIXTURE(test::Elected,
+                  "read queue: a timeout before the quorum is lost names the leader") {
+  const int follower = leader % 3 + 1;
+  cluster.cut({follower});
+  const Reply reply = cluster.wait(cluster.submit(follower, RangeRequest{{"k", ""}}, {}, kTick));
+  CHECK(reply.reason == Reason::kTimeout);
+  CHECK(reply.lacks_leader);
+}
+
 }  // namespace
 }  // namespace capstan::cp

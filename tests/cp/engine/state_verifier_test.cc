@@ -2,6 +2,7 @@
 
 #include <doctest/doctest.h>
 
+#include <algorithm>
 #include <string>
 
 #include "core/util/coding.h"
@@ -128,8 +129,39 @@ TEST_CASE_FIXTURE(Elected, "engine: a member that cannot be compared with is no 
   CHECK(!cluster.status(leader).divergence_alarm);
 }
 
+TEST_CASE_FIXTURE(Elected, "state verifier: a new disk or member has a minute to be verified") {
+  cluster.put_now(leader, "k", "v");
+  cluster.run(7 * kRound);
+  int fresh = leader % 3 + 1;
+  cluster.filter = [&fresh](int from, int, const cp::Message& message) {
+    return from != fresh || !std::holds_alternative<cp::StateDigest>(message.body);
+  };
+  SUBCASE("a replaced disk") {
+    cluster.crash(fresh);
+    cluster.wipe(fresh);
+    cluster.start(fresh);
+  }
+  SUBCASE("a new member") {
+    fresh = 4;
+    MemberChangeRequest add;
+    add.member = CpCluster::id(fresh);
+    add.peer = "n4:2380";
+    REQUIRE(cluster.ask(leader, add).outcome == Outcome::kOk);
+    cluster.join(fresh);
+  }
+  const auto warns = [&] {
+    return std::ranges::any_of(cluster.status(leader).errors, [&](const std::string& text) {
+      return text.contains("has not been verified");
+    });
+  };
+  cluster.run(5 * kRound);
+  CHECK(!warns());
+  cluster.run(2 * kRound);
+  CHECK(warns());
+}
+
 TEST_CASE_FIXTURE(test::FollowerRig, "state verifier: a replica is damaged once it is outvoted") {
-  cp::StateVerifier verifier(ctx, members, quorum);
+  cp::StateVerifier verifier(ctx, members);
   apply(PutRequest{"k", "v"});
   verifier.on_applied();
   for (const MemberId peer : {test::k2, test::k3}) {

@@ -279,6 +279,10 @@ TEST_CASE("resp: the word of an error tells what is to be done, the sentence why
     return script.say("set k v");
   };
   CHECK(says(refused(Reason::kNoQuorum, "n1 is alone.")) == "-CLUSTERDOWN n1 is alone.\r\n");
+  Reply late = refused(Reason::kTimeout, "Late.");
+  CHECK(says(late) == "-ERR Late.\r\n");
+  late.lacks_leader = true;
+  CHECK(says(late) == "-CLUSTERDOWN Late.\r\n");
   CHECK(says(refused(Reason::kOverloaded, "Later.")) == "-TRYAGAIN Later.\r\n");
   CHECK(says(refused(Reason::kNoSpace, "Full.")) == "-OOM Full.\r\n");
   CHECK(says(refused(Reason::kPermissionDenied, "No.")) == "-NOPERM No.\r\n");
