@@ -150,7 +150,10 @@ TEST_CASE_FIXTURE(Elected, "state verifier: a new disk or member has a minute to
     cluster.join(fresh);
   }
   const auto warns = [&] {
-    return std::ranges::any_of(cluster.status(leader).errors, [&](const std::string& text) {
+    StatusResult status;
+    status.peers.emplace_back().id = CpCluster::id(fresh);
+    cluster.engine(leader).describe(status);
+    return std::ranges::any_of(status.errors, [](const std::string& text) {
       return text.contains("has not been verified");
     });
   };
