@@ -218,9 +218,7 @@ bool Engine::State::sweep() {
   const Micros delay = rank == 0 ? 0 : kLeft;
   const auto may_expire = [&] {
     if (rank == 0 || mutants::standby_joins_backlog) return true;
-    return standby.may_expire(
-        replica.moments().due((upto - delay) / kMillisecond, {}, ExpiryStandby::kBacklogKeys), rank,
-        clock.now().monotonic);
+    return standby.may_expire(reclaimer.first_overdue(upto - delay), rank, clock.now().monotonic);
   };
   const bool prepared = !replica.moments().any() || reclaimer.prepare_expiry_scan();
   if (prepared) {

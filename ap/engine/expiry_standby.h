@@ -11,9 +11,10 @@
 
 #include <algorithm>
 #include <cstddef>
+#include <cstdint>
+#include <map>
 #include <string>
 #include <utility>
-#include <vector>
 
 #include "core/util/check.h"
 #include "core/util/time.h"
@@ -24,28 +25,37 @@ class ExpiryStandby {
  public:
   static constexpr Micros kShift = 5 * kSecond;
   static constexpr std::size_t kBacklogKeys = 32;
+  using RowsByKey = std::map<std::string, std::uint64_t>;
 
   // `overdue` has the first overdue keys, at most kBacklogKeys. `rank` is the number of reachable
   // members before this one. `now` is monotonic.
-  bool may_expire(std::vector<std::string> overdue, std::size_t rank, Micros now) {
+  bool may_expire(RowsByKey overdue, std::size_t rank, Micros now) {
     CAPSTAN_ASSERT(rank > 0 && overdue.size() <= kBacklogKeys);
     if (overdue.size() < kBacklogKeys || now < shift_ends_) {
       front_.clear();
       return true;
     }
-    // A client can replace some of the keys, and a large key stays at the front for a while.
-    const auto is_left = [&](const std::string& key) {
-      return std::ranges::count(front_, key) > 0;
-    };
-    if (2 * std::ranges::count_if(overdue, is_left) < std::ssize(overdue)) moved_at_ = now;
-    front_ = std::move(overdue);
+    // A client can replace a few of the keys, which does not count as progress.
+    if (front_.empty() || rows_removed(overdue) >= kBacklogKeys / 2) {
+      front_ = std::move(overdue);
+      moved_at_ = now;
+    }
     if (now - moved_at_ < static_cast<Micros>(rank) * kShift) return false;
     shift_ends_ = now + kShift;
     return true;
   }
 
  private:
-  std::vector<std::string> front_;  // of the backlog, at the last call
+  std::uint64_t rows_removed(const RowsByKey& overdue) const {
+    std::uint64_t removed = 0;
+    for (const auto& [key, rows] : front_) {
+      const auto left = overdue.find(key);
+      removed += left == overdue.end() ? rows : rows - std::min(rows, left->second);
+    }
+    return removed;
+  }
+
+  RowsByKey front_;  // of the backlog, when it last moved
   Micros moved_at_ = 0, shift_ends_ = 0;
 };
 

@@ -143,8 +143,9 @@ bool Reclaimer::expire(Micros upto) {
   const std::size_t listed = std::min(allowed + sweeps_.size(), 2 * kRowsPerIteration);
   const std::vector<std::string> keys = replica_.moments().due(upto / kMillisecond, {}, listed);
   KeyPrefetch prefetch(table_, keys);
+  const auto is_spent = [&] { return replica_.revision().value - before.value >= 2 * allowed; };
   for (const std::string& key : keys) {
-    if (left_ == 0) break;  // the remaining keys are due again
+    if (left_ == 0 || is_spent()) break;  // the remaining keys are due again
     prefetch.advance();
     if (is_client_collection(key)) {
       if (prepare_scan(Space::kCell, left_)) data::reclaim(store, key, left_);
@@ -160,7 +161,16 @@ bool Reclaimer::expire(Micros upto) {
     replica_.cut_if_large();
   }
   expired_at_ = replica_.revision();
-  return keys.size() == listed && expired_at_ != before;
+  return is_spent() || (keys.size() == listed && expired_at_ != before);
+}
+
+ExpiryStandby::RowsByKey Reclaimer::first_overdue(Micros upto) const {
+  ExpiryStandby::RowsByKey rows;
+  for (const std::string& key :
+       replica_.moments().due(upto / kMillisecond, {}, ExpiryStandby::kBacklogKeys)) {
+    rows[key] = 1 + (is_client_collection(key) ? tally_of(table_, key) : element_rows(key));
+  }
+  return rows;
 }
 
 void Reclaimer::advance() {
@@ -207,12 +217,16 @@ bool Reclaimer::may_have_work() const {
          replica_.moments().maybe_due(replica_.wall() / kMillisecond);
 }
 
-bool Reclaimer::is_small(const std::string& key) const {
+std::uint64_t Reclaimer::element_rows(const std::string& key) const {
   std::uint64_t rows = 0;
   for (const std::string& name : live_collections(table_, key)) {
     rows += tally_of(table_, name) + large_member_weight(table_, name);
   }
-  return rows * (1 + key.size() / data::kChunkRowBytes) <= data::kInlineRemovalRows;
+  return rows;
+}
+
+bool Reclaimer::is_small(const std::string& key) const {
+  return element_rows(key) * (1 + key.size() / data::kChunkRowBytes) <= data::kInlineRemovalRows;
 }
 
 // Concurrent removals can leave the TTL of an empty collection.

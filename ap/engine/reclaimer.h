@@ -24,6 +24,7 @@
 #include <utility>
 #include <vector>
 
+#include "ap/engine/expiry_standby.h"
 #include "ap/engine/mark_resolver.h"
 #include "ap/replica/replica.h"
 #include "datatypes/request_budget.h"
@@ -45,9 +46,10 @@ class Reclaimer {
   // Does a bounded part of the sorting that a scan of the expiry times needs. True: it is complete.
   bool prepare_expiry_scan() { return prepare_scan(Space::kOrder, left_); }
   // Sweeps some keys whose deadline is not later than `upto`. Returns whether more may be due.
-  // Their number follows the writes since the last call, so a backlog shrinks without starving the
+  // Their rows follow the writes since the last call, so a backlog shrinks without starving the
   // clients.
   bool expire(Micros upto);
+  ExpiryStandby::RowsByKey first_overdue(Micros upto) const;
   // See MarkResolver::finalize_stable().
   void finalize(Micros delay) { marks_.finalize_stable(delay, left_); }
   // Continues the sweeps of sealed and deleted keys.
@@ -107,6 +109,7 @@ class Reclaimer {
   bool prepare_scan(Space space, std::size_t& left) const;
   bool is_synced(const Sweep& sweep) const;
   bool is_small(const std::string& key) const;
+  std::uint64_t element_rows(const std::string& key) const;
   bool has_only_ttl(const std::string& key) const;
   std::optional<Step> step_before_write(const std::string& key);
   bool ends_missed_renewal(const std::string& key, const Step& step) const;

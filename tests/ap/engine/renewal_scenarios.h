@@ -141,10 +141,16 @@ inline std::string cache_runs_while_member_is_away() {
 }
 
 // Exactly one member must write the deletes of a long overdue backlog.
-inline std::string expire_backlog(bool first_member_hangs) {
+inline std::string expire_backlog(bool first_member_hangs, int keys = 2000, int fields = 0) {
   EngineWorld world(3);
   world.run(50);
-  for (int i = 0; i < 2000; ++i) redis(world, 0, "set k" + std::to_string(i) + " v px 20000");
+  std::string contents;
+  for (int i = 0; i < fields; ++i) contents += " f" + std::to_string(i) + " v";
+  for (int i = 0; i < keys; ++i) {
+    const std::string key = "k" + std::to_string(i);
+    redis(world, 0, fields == 0 ? "set " + key + " v" : "hset " + key + contents);
+    redis(world, 0, "pexpire " + key + " 20000");
+  }
   world.run(50);
   if (first_member_hangs) {
     world.hold_disk(0, true);
@@ -161,7 +167,7 @@ inline std::string expire_backlog(bool first_member_hangs) {
   if (world.status(2).keys > 0) return "expired keys stay";
   // A standby may take the last few keys.
   const auto has_helped = [&](std::size_t node, Sequence before) {
-    return writes(node).value - before.value > 100;
+    return writes(node).value - before.value > static_cast<std::uint64_t>(50 * (fields + 2));
   };
   const bool is_single = has_helped(1, second) == first_member_hangs && !has_helped(2, third);
   return is_single ? "" : "several members have expired the same keys";

@@ -222,6 +222,7 @@ TEST_CASE("ap renewal: directed scenarios") {
   CHECK(cache_runs_while_member_is_away() == "");
   CHECK(expire_backlog(false) == "");
   CHECK(expire_backlog(true) == "");
+  CHECK(expire_backlog(false, 300, 30) == "");
   CHECK(expiry_precedes_earlier_incarnation() == "");
   CHECK(missed_renewal_expires_too() == "");
   CHECK(expired_window_meets_later_one() == "");
