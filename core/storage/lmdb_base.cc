@@ -166,6 +166,7 @@ class LmdbBase final : public Base {
   Result<bool> purge_for_scans();
   Status purge_all();
   void note_tombstones();
+  void filter_trees();
   Status catch_up_on_merges(std::uint64_t bytes_written);
   void follow(const RunManifest& manifest);
   std::optional<RunPolicy> policy() const {
@@ -552,8 +553,7 @@ void LmdbBase::follow(const RunManifest& manifest) {
   runs_per_space_ = manifest.runs_per_space_max();
   if (runs_per_space_ == 0) unpurged_.clear();
   filters_.keep_if([&](std::uint64_t id) {
-    const std::optional<Space> tree = RunFilters::tree_of(id);
-    return tree ? !manifest.of(*tree).empty() : manifest.find(id) != nullptr;
+    return RunFilters::is_of_tree(id) || manifest.find(id) != nullptr;
   });
   const std::uint64_t shadowed = manifest.total(&RunInfo::shadowed_bytes);
   const std::scoped_lock lock(reading_lock_);
@@ -566,13 +566,28 @@ Status LmdbBase::write(Generation to, const ChangeSource& changes) {
     return transact([&](const TxnReader&, TxnWriter& writer) { return writer.stage(changes); });
   }
   if (Status merged = catch_up_on_merges(last_commit_bytes_); !merged) return merged;
-  return transact([&, policy = policy()](const TxnReader&, TxnWriter& writer) {
+  Status done = transact([&, policy = policy()](const TxnReader&, TxnWriter& writer) {
     Status written = writer.write(changes, policy);
     last_commit_bytes_ = writer.bytes_written();
     if (writer.wrote_run()) last_run_at_.reset();
     if (writer.wrote_tombstones()) note_tombstones();
     return written;
   });
+  if (done) filter_trees();
+  return done;
+}
+
+// A tree that cannot be read gets no filter, so its lookups report the error.
+void LmdbBase::filter_trees() {
+  const Inside inside(directory_.c_str());
+  std::unique_lock lock(reading_lock_);
+  const Result<TxnReader> reader = begin_reading();
+  if (!reader) return;
+  lock.unlock();
+  std::ignore = build_tree_filters(*reader, filters_, last_commit_bytes_);
+  mdb_txn_abort(reader->txn());
+  lock.lock();
+  end_reading();
 }
 
 // Back-to-back commits leave no time for maintain(), and every further run slows the reads.
@@ -673,6 +688,7 @@ Status LmdbBase::clear(MDB_txn* txn, std::size_t generation) {
 }
 
 Status LmdbBase::install() {
+  filters_.keep_if(std::not_fn(RunFilters::is_of_tree));
   return transact([this](const TxnReader& before, TxnWriter& writer) {
     Status done = set_live(before.txn(), 1 - before.live_generation());
     if (done) done = writer.drop_runs();

@@ -47,7 +47,6 @@ Result<TxnReader> TxnReader::open(MDB_txn* txn, const Layout& layout, const RunF
     for (const RunInfo& run : reader.manifest_.of(static_cast<Space>(space))) {
       reader.filters_[space].push_back(filters.find(run.id));
     }
-    if (reader.filters_[space].empty()) continue;
     reader.tree_filters_[space] = filters.find(RunFilters::id_of_tree(static_cast<Space>(space)));
   }
   return reader;

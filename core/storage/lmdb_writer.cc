@@ -288,8 +288,7 @@ Status TxnWriter::write_to_tree(Space space, std::span<const ChangeRef> changes)
   std::deque<RunEraser> erasers;
   for (const RunInfo& run : runs) erasers.emplace_back(reader_.run(space, run.id));
   TreeWriter tree(reader_.txn(), reader_.tree(space));
-  const std::shared_ptr<RunFilter> tree_filter = filters_.find(RunFilters::id_of_tree(space));
-  CAPSTAN_ASSERT(tree_filter == nullptr || !runs.empty());
+  std::shared_ptr<RunFilter> tree_filter = filters_.find(RunFilters::id_of_tree(space));
   for (std::size_t at = 0; at < changes.size(); ++at) {
     const ChangeRef& change = changes[at];
     if (at + kPrefetchDistance < changes.size()) prefetch_change(changes[at + kPrefetchDistance]);
@@ -297,7 +296,7 @@ Status TxnWriter::write_to_tree(Space space, std::span<const ChangeRef> changes)
       read_old_row(reader_, changes[at + kDiskReadDistance]);
     }
     const StoredKey key(change.key, reader_.layout().salt);
-    const std::uint64_t hash = runs.empty() ? 0 : RunFilter::hash(key.view());
+    const std::uint64_t hash = runs.empty() && !tree_filter ? 0 : RunFilter::hash(key.view());
     for (std::size_t i = 0; i < runs.size(); ++i) {
       if (filters[i] != nullptr && !filters[i]->may_hold(hash)) continue;
       if (const int code = erasers[i].erase(key.view()); code != 0) return failed("erase", code);
@@ -305,7 +304,7 @@ Status TxnWriter::write_to_tree(Space space, std::span<const ChangeRef> changes)
     if (const int code = tree.apply(change, key); code != 0) {
       return failed(change.value ? "put" : "erase", code);
     }
-    if (tree_filter != nullptr && change.value) tree_filter->add(hash);
+    if (tree_filter && change.value && !tree_filter->try_add(hash)) tree_filter = nullptr;
   }
   filters_.publish(RunFilters::id_of_tree(space), tree_filter);
   for (std::size_t i = 0; i < runs.size(); ++i) {

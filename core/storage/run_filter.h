@@ -9,7 +9,6 @@
 #include <map>
 #include <memory>
 #include <mutex>
-#include <optional>
 #include <utility>
 #include <vector>
 
@@ -30,7 +29,7 @@ class RunFilter {
   }
 
   RunFilter(std::uint64_t keys, std::uint64_t level)
-      : lines_(bytes_for(keys, level) / sizeof(Line) + 1) {}
+      : lines_(bytes_for(keys, level) / sizeof(Line) + 1), room_(keys / 2) {}
 
   static std::uint64_t hash(ByteView key) { return xxh3(key); }
 
@@ -40,6 +39,15 @@ class RunFilter {
       const std::uint64_t bit = std::uint64_t{1} << position(bits, i++);
       word.store(word.load(std::memory_order_relaxed) | bit, std::memory_order_relaxed);
     }
+  }
+  // For keys beyond those that the filter was sized for. Returns false if it is too full to be
+  // useful.
+  bool try_add(std::uint64_t hash) {
+    if (may_hold(hash)) return true;
+    if (room_ == 0) return false;
+    --room_;
+    add(hash);
+    return true;
   }
   bool may_hold(std::uint64_t hash) const {
     const auto& words = lines_[line_of(hash)].words;
@@ -65,20 +73,18 @@ class RunFilter {
   }
 
   std::vector<Line> lines_;
+  std::uint64_t room_;
 };
 
 // The filters of a backend, by run ID. All threads may use it. A writer publishes a filter after it
 // has added keys, and before it commits them.
 //
-// A tree can have a filter while its space has runs, so installing a snapshot ends that filter. A
-// transaction that puts keys into the tree must add them to the filter, or publish null.
+// A small tree can have a filter too. A transaction that puts keys into the tree, or replaces it,
+// must add them to the filter or publish null.
 class RunFilters {
  public:
   static std::uint64_t id_of_tree(Space space) { return UINT64_MAX - std::to_underlying(space); }
-  static std::optional<Space> tree_of(std::uint64_t id) {
-    if (id <= id_of_tree(Space::kCount)) return std::nullopt;
-    return static_cast<Space>(UINT64_MAX - id);
-  }
+  static bool is_of_tree(std::uint64_t id) { return id > id_of_tree(Space::kCount); }
 
   void publish(std::uint64_t run, std::shared_ptr<RunFilter> filter) {
     const std::scoped_lock lock(mutex_);

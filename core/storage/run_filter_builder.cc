@@ -6,19 +6,20 @@
 namespace capstan::lmdb {
 namespace {
 
+constexpr std::uint64_t kFilteredTreeBytesMax = std::uint64_t{64} << 20;
+
 // With this filter, the lookup of a new key reads no page. It is built in one step, so that no put
 // can intervene. A large tree therefore gets none.
-Status build_tree_filter(const TxnReader& reader, Space space, RunFilters& filters) {
-  constexpr std::size_t kTreeBytesMax = std::size_t{64} << 20;
+Status build_tree_filter(const TxnReader& reader, Space space, RunFilters& filters,
+                         std::uint64_t bytes_max) {
   const RunManifest::Runs& runs = reader.manifest().of(space);
   const bool is_merging = std::ranges::count(runs, RunInfo::kTree, &RunInfo::target) > 0;
-  if (runs.empty() || is_merging || filters.find(RunFilters::id_of_tree(space)) != nullptr)
-    return {};
+  if (is_merging || filters.find(RunFilters::id_of_tree(space)) != nullptr) return {};
   MDB_stat tree{};
   int code = mdb_stat(reader.txn(), reader.tree(space), &tree);
   if (code != 0) return failed("stat", code);
   const std::size_t bytes = (tree.ms_leaf_pages + tree.ms_overflow_pages) * tree.ms_psize;
-  if (std::max(bytes, tree.ms_entries) > kTreeBytesMax) return {};
+  if (std::max(bytes, tree.ms_entries) > bytes_max) return {};
   auto filter = std::make_shared<RunFilter>(tree.ms_entries, 0);
   TreeCursor cursor(reader.txn(), reader.tree(space));
   ReadAhead ahead(reader, space, RunInfo::kTree);
@@ -32,6 +33,17 @@ Status build_tree_filter(const TxnReader& reader, Space space, RunFilters& filte
 }
 
 }  // namespace
+
+Status build_tree_filters(const TxnReader& reader, RunFilters& filters,
+                          std::uint64_t bytes_written) {
+  constexpr std::uint64_t kBytesReadPerByteWritten = 16;
+  const std::uint64_t bytes_max =
+      std::min(kBytesReadPerByteWritten * bytes_written, kFilteredTreeBytesMax);
+  for (const Space space : {Space::kNow, Space::kCell, Space::kTally}) {
+    if (Status built = build_tree_filter(reader, space, filters, bytes_max); !built) return built;
+  }
+  return {};
+}
 
 Result<bool> RunFilterBuilder::step(const TxnReader& reader, RunFilters& filters,
                                     std::uint64_t step_bytes) {
@@ -47,7 +59,8 @@ Result<bool> RunFilterBuilder::step(const TxnReader& reader, RunFilters& filters
       if (!extended) return std::unexpected(extended.error());
       return true;
     }
-    const Status built = build_tree_filter(reader, space, filters);
+    if (reader.manifest().of(space).empty()) continue;
+    const Status built = build_tree_filter(reader, space, filters, kFilteredTreeBytesMax);
     if (!built) return std::unexpected(built.error());
   }
   *this = {};

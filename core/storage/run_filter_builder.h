@@ -9,6 +9,11 @@
 
 namespace capstan::lmdb {
 
+// Builds the missing filters of the trees in which commands look up absent rows. The work is
+// bounded by the size of the commit that `reader` follows. No later commit may have begun.
+Status build_tree_filters(const TxnReader& reader, RunFilters& filters,
+                          std::uint64_t bytes_written);
+
 class RunFilterBuilder {
  public:
   // Reads about `step_bytes` of a run that lacks its filter. Returns false if no run does. No merge

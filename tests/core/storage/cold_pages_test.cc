@@ -133,7 +133,15 @@ TEST_CASE("cold pages: reads alone find out whether the backend is cold") {
 
 TEST_CASE("cold pages: the lookup of a new key rarely needs a page") {
   ColdBackend backend;
-  REQUIRE(backend.base->maintain(0));
+  SUBCASE("beside runs") { REQUIRE(backend.base->maintain(0)); }
+  SUBCASE("in a tree that has outgrown its filter") {
+    REQUIRE(backend.base->maintain(0));
+    backend.base->allow_runs({.tree_bytes_min = UINT64_MAX});
+    std::vector<Change> changes;
+    for (int i = 100'000; i < 200'000; ++i)
+      changes.push_back({Space::kCell, "z" + std::to_string(i), "a value"});
+    REQUIRE(backend.base->commit(changes));
+  }
   if (!backend.evict(false)) return;
   int loads = 0;
   for (int i = 0; i < 2000; ++i) loads += backend.await(backend.any_key() + "new");

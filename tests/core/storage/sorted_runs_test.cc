@@ -466,6 +466,7 @@ TEST_CASE("sorted runs: the filter of a tree hides no key that enters the tree l
   store.put_new(80);
   REQUIRE(store.has_runs());  // also builds the filter
   SUBCASE("by a put") { store.put_new(20, std::string(3000, 'v')); }
+  SUBCASE("by more puts than it has room for") { store.put_new(3000, std::string(3000, 'v')); }
   SUBCASE("by a merge") { REQUIRE(store.merge(kSecond, 5) == 5); }
   SUBCASE("by a snapshot") {
     store.model.clear();
@@ -481,6 +482,19 @@ TEST_CASE("sorted runs: the filter of a tree hides no key that enters the tree l
   store.put_new(80);
   REQUIRE(store.has_runs());
   store.check_all();
+}
+
+TEST_CASE("sorted runs: a rebuilt filter of a tree hides no key from an older view") {
+  RunStore store(1, std::nullopt);
+  store.put_new(200);
+  const auto view = store.base->view().value();
+  const RunStore::Model viewed = store.model;
+  for (int round = 0; round < 6; ++round) {
+    store.erase_every(2);
+    store.put_new(round % 2 == 0 ? 20 : 400);
+    store.check_all();
+    for (const auto& [key, value] : viewed) REQUIRE((view->get(Space::kNow, key).value() == value));
+  }
 }
 
 TEST_CASE("sorted runs: commits merge runs if maintain() is never called") {
