@@ -61,6 +61,7 @@ capstan_test_program(net_tests LINK ${engine} capstan_net capstan_test_fakes ${d
 capstan_unit(net_tests_code clients COLD FILES net/*.cc
   LOCAL http_server_test:kWatch http_server_test:kLock long_range_test:kRange
         service_call_test:lock_of)
+target_include_directories(net_tests_code SYSTEM PRIVATE ${LUA_INCLUDE_DIRS})
 capstan_test_program(node_tests LINK ${all} capstan_test_fakes ${doctest} FILES node/*.cc)
 capstan_test_program(cli_tests LINK ${all} capstan_ap_harness ${doctest} FILES cli/*.cc)
 capstan_test_program(app_tests LINK ${all} ${doctest} FILES app/*.cc
