@@ -27,12 +27,13 @@ struct KeyspaceSessions::Round {
   SessionResult all;
   std::string why_not;
   ap::Token token = {};
-  std::optional<Refusal> refusal = {};
+  std::optional<Reply> refusal = {};
 
   void take(const Reply& reply) {
     const auto* part = std::get_if<SessionResult>(&reply.body);
     if (part == nullptr) {
-      refusal = {reply.reason, reply.detail};
+      refusal = refused(reply.reason, reply.detail);
+      refusal->lacks_leader = reply.lacks_leader;
       return;
     }
     if (why_not.empty()) why_not = reply.detail;
@@ -154,7 +155,7 @@ void KeyspaceSessions::finish(Round& round) {
   const bool rules_changed = round.refusal ? round.refusal->reason == Reason::kWrongEpoch
                                            : !round.all.holds && now() < round.asked.until;
   if (rules_changed) return wait(std::move(round.asked));
-  if (round.refusal) return round.asked.answer(refused(*std::move(round.refusal)));
+  if (round.refusal) return round.asked.answer(*std::move(round.refusal));
   if (const cp::Engine* log = table_.log()) {
     round.token.known = log->keyspaces().last_epoch();
     if (round.asked.groups == Groups::kAllAndCp) round.token.cp_revision = log->revision();
