@@ -25,7 +25,8 @@ std::optional<Refusal> AccessControl::member_refusal(bool writes) const {
                                             " was corrupted and is being rebuilt from its peers. "
                                             "Not applied. Use another node, or try again shortly."};
   }
-  if (!admission_.serves() && members_.standing() != Standing::kRemoved) return admission_refusal();
+  if ((!admission_.serves() || awaits_peer_) && members_.standing() != Standing::kRemoved)
+    return admission_refusal();
   return members_.refusal(writes);
 }
 
@@ -65,7 +66,7 @@ const Auth& AccessControl::users() {
 
 bool AccessControl::knows_users() const {
   if (config_.users != nullptr) return true;
-  return (has_saved_users_ || !replica_.filling()) && admission_.serves() &&
+  return (has_saved_users_ || !replica_.filling()) && admission_.serves() && !awaits_peer_ &&
          members_.standing() != Standing::kJoining;
 }
 
@@ -96,7 +97,8 @@ Executed AccessControl::administer(const AuthRequest& request, bool writes) {
 
 void AccessControl::restore(const std::optional<std::string>& saved) {
   using Stage = AuthAdmission::Stage;
-  if (saved) {
+  awaits_peer_ = saved && saved->empty();
+  if (saved && !awaits_peer_) {
     Reader in(*saved);
     const Stage stage{in.u8()};
     has_saved_users_ = in.ok() && stage <= Stage::kSyncing && (in.done() || auth_.restore(in));
@@ -127,7 +129,7 @@ std::optional<Refusal> AccessControl::heard(MemberId from, const Beat& beat) {
 void AccessControl::tick(std::uint64_t ticks) {
   constexpr std::uint64_t kReviewTicks = 50;
   if (ticks % kReviewTicks == 0) auth_.review_restored();
-  if (admission_.stage() == AuthAdmission::Stage::kAdmitted) return;
+  if (admission_.stage() == AuthAdmission::Stage::kAdmitted && !awaits_peer_) return;
   const bool enabled = users().enabled();
   std::size_t peers = 0, synced = 0;
   for (const MemberId peer : members_.peers()) {
@@ -136,6 +138,7 @@ void AccessControl::tick(std::uint64_t ticks) {
     // A sync with another empty replica does not complete the users.
     if (replica_.met(peer) && !(enabled && replica_.vector().empty())) ++synced;
   }
+  if (synced > 0 || peers == 0) awaits_peer_ = false;
   admission_.progress(enabled, synced, peers);
 }
 

@@ -71,6 +71,7 @@ class AccessControl {
   MergedAuth auth_{replica_, table_};
   AuthAdmission admission_;
   bool has_saved_users_ = false;
+  bool awaits_peer_ = false;  // the last incarnation could not save its users
   bool table_readable_ = true;
   bool unfilled_ = false, holds_ = false;
   std::uint64_t seen_revision_ = 0;  // of the users, at the last take_changed()

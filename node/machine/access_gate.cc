@@ -1,6 +1,7 @@
 #include "node/machine/access_gate.h"
 
 #include <algorithm>
+#include <tuple>
 #include <variant>
 
 #include "ap/engine/engine.h"
@@ -79,7 +80,7 @@ void AccessGate::follow_log() {
   behind_ = stored.revision() < snapshot_.revision() && !log_->is_witness();
 }
 
-// Empty rules record that the data was lost, so that a restart does not trust the store too early.
+// Empty rules record that the rules are unknown, so that a restart does not trust the store.
 void AccessGate::save() {
   const Auth& auth = rules();
   const std::pair<std::uint64_t, int> version{
@@ -91,8 +92,13 @@ void AccessGate::save() {
                                                          : "";
   if (!bytes) return;
   Status done = bytes == saved_ ? Status() : save_(*bytes);
-  // A crash before the next attempt would bring the old rules back.
+  // After a crash before the next attempt, the node would need its peers.
   if (!done && !mutants::access_save_not_repeated) done = save_(*bytes);
+  if (!done) {
+    saved_.reset();
+    saved_version_.reset();
+    if (auth.enabled() && !mutants::outdated_access_trusted) std::ignore = save_("");
+  }
   if (!retry_.record(done, groups_.now().monotonic)) return;
   saved_ = std::move(bytes);
   saved_version_ = version;
@@ -245,6 +251,7 @@ Answer AccessGate::with_local_login(std::string user, Answer answer) {
         reply.reason == Reason::kTimeout || reply.reason == Reason::kRecovering;
     if (!unavailable || !known_ ||
         std::ranges::count(groups_.rules().all(), Mode::kAp, &KeyspaceRule::mode) == 0) {
+      if (unavailable) reply.detail += " A login needs a quorum, also before a serializable read.";
       return answer(std::move(reply));
     }
     Reply local;

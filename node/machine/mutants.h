@@ -70,7 +70,8 @@ CAPSTAN_NODE_MUTANT(foreign_increment_reported);  // a misrouted increment is al
 CAPSTAN_NODE_MUTANT(eviction_reported);  // rows that moved to an inner keyspace count as deleted
 CAPSTAN_NODE_MUTANT(inner_change_unguarded);  // an inner keyspace changes regardless of orphans
 CAPSTAN_NODE_MUTANT(save_retried_late);       // a state file stays old after the disk has recovered
-CAPSTAN_NODE_MUTANT(access_save_not_repeated);  // one I/O error leaves the old users on disk
+CAPSTAN_NODE_MUTANT(access_save_not_repeated);  // one I/O error leaves the users unsaved
+CAPSTAN_NODE_MUTANT(outdated_access_trusted);   // a full disk leaves the old users on it
 CAPSTAN_NODE_MUTANT(new_log_not_awaited);       // a new disk is ready before it has its vote
 
 // Readiness at the default level

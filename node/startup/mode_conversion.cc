@@ -12,9 +12,10 @@ namespace {
 
 // Certificates, the incident log and the lock stay.
 constexpr std::array kConvertedFiles{
-    "wal",     "base.lmdb",  "base.lmdb-lock", "base.damaged",     "base.quarantined",
-    "damaged", "replicated", "standalone",     "bootstrap",        "lifecycle",
-    "access",  "member",     "identity.tmp",   "identity.reserve", "identity"};
+    "wal",     "base.lmdb",       "base.lmdb-lock", "base.damaged", "base.quarantined",
+    "damaged", "replicated",      "standalone",     "bootstrap",    "lifecycle",
+    "access",  "access.outdated", "member",         "identity.tmp", "identity.reserve",
+    "identity"};
 
 std::string converted_prefix(NodeId node) { return "disk-" + std::to_string(node.value) + "-"; }
 std::string converted_suffix(Epoch epoch) { return "keyspace-" + std::to_string(epoch.value); }

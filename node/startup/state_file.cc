@@ -2,21 +2,27 @@
 //
 //   u8 1, u64 XXH3-64 of the content seeded with the node ID, b content
 //
-// The content of `switched` is empty. That of `access` is empty while a CP member that lost its
-// data has not confirmed its users and roles.
+// The content of `switched` is empty. That of `access` is empty while the node needs its peers to
+// confirm the users and roles. A full disk cannot write that, but can rename the file. A missing
+// `access` therefore counts as empty if `access.outdated` exists.
 #include "node/startup/state_file.h"
+
+#include <tuple>
 
 #include "core/util/coding.h"
 #include "core/util/hash.h"
 #include "core/util/trace.h"
+#include "node/startup/node_files.h"
 
 namespace capstan::node {
 namespace {
 
 constexpr std::uint8_t kStateFileFormat = 1;
+constexpr const char* kOutdatedAccessFile = "access.outdated";
 
 Result<std::string> read_state_file(Directory& directory, const std::string& name, NodeId node) {
   const Result<std::unique_ptr<File>> file = directory.open(name);
+  if (!file && name == kAccessFile && directory.open(kOutdatedAccessFile)) return "";
   if (!file) return std::unexpected(file.error());
   const Result<std::uint64_t> size = (*file)->size();
   if (!size) return std::unexpected(size.error());
@@ -38,7 +44,11 @@ Status write_state_file(Directory& directory, const std::string& name, NodeId no
   put_u8(bytes, kStateFileFormat);
   put_u64(bytes, xxh3(content, node.value));
   put_bytes(bytes, content);
-  return replace_file(directory, name, bytes);
+  Status done = replace_file(directory, name, bytes);
+  if (name != kAccessFile) return done;
+  if (done) std::ignore = directory.remove(kOutdatedAccessFile);
+  const bool is_renamed = !done && content.empty() && directory.rename(name, kOutdatedAccessFile);
+  return is_renamed ? directory.sync() : done;
 }
 
 }  // namespace

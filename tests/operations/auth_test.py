@@ -327,4 +327,13 @@ def a_login_flood_takes_little_memory(node):
     assert peak_mib() - before < 32, (before, peak_mib())
 
 
+@cluster_case(on="cp", auth=True)
+def login_without_a_quorum_names_its_cause(cluster):
+    node = cluster.leader()
+    for other in cluster.others(node):
+        other.stop()
+    reply = call(node, None, "authenticate", user=ROOT_LOGIN[0], password=ROOT_LOGIN[1])
+    assert "A login needs a quorum" in str(reply), reply
+
+
 main(jobs=2)

@@ -348,6 +348,13 @@ TEST_CASE("cluster mutants: a failed save of the users is repeated at once") {
   check_scenario_catches(node::mutants::access_save_not_repeated, users_are_saved_after_sync_error);
 }
 
+TEST_CASE("cluster mutants: users that could not be saved are fetched again") {
+  check_scenario_catches(node::mutants::outdated_access_trusted,
+                         [] { return unsaved_users_are_fetched_again(Mode::kCp); });
+  check_scenario_catches(node::mutants::outdated_access_trusted,
+                         [] { return unsaved_users_are_fetched_again(Mode::kAp); });
+}
+
 TEST_CASE("cluster mutants: a late Hello replaces no disk") {
   check_scenario_catches(cp::Mutant::kLateHelloReplacesDisk, hello_of_lost_disk_is_late);
 }

@@ -131,6 +131,42 @@ inline std::string users_are_saved_after_sync_error() {
   return follower.machine()->access().rules().enabled() ? "" : "the node requires no login";
 }
 
+// A node enforces a login that it cannot store. It then restarts without its peers.
+inline std::string unsaved_users_are_fetched_again(Mode mode) {
+  using enum AuthRequest::Action;
+  using enum test::FaultFs::Op;
+  Options options;
+  options.auth = true;
+  QuietCluster world(mode, 3, options);
+  const int first = mode == Mode::kCp ? world.leader() : 0, second = (first + 1) % 3;
+  REQUIRE(world.insist(first, AuthRequest{.action = kAddUser, .user = "root"}));
+  REQUIRE(world.insist(first, AuthRequest{.action = kGrantRole, .user = "root", .role = "root"}));
+  world.cluster.wait(kSecond);
+  SimNode& full = world.cluster.node(second);
+  full.disk()->stall(world.cluster.world.now() + 3 * kSecond);
+  full.set_disk_hook([](const test::FaultFs::Call& call) -> std::optional<Error> {
+    if (call.op != kWrite || !call.path.contains(node::kAccessFile)) return {};
+    return Error{ErrorCode::kNoSpace, "write: No space left on device (injected)"};
+  });
+  const auto requires_login = [&] { return full.machine()->access().rules().enabled(); };
+  const auto serves = [&] { return !full.machine()->access().local_refusal({mode, true}, {}); };
+  REQUIRE(world.insist(first,
+                       AuthRequest{.action = kEnable, .secret = std::string(kAuthKeyBytes, 'k')}));
+  REQUIRE(world.cluster.within(kSecond, requires_login));
+  world.set_links(second, &Network::block);
+  for (int restarts = 0; restarts < 2; ++restarts) {
+    full.crash(true);
+    full.set_disk_hook(nullptr);
+    full.start();
+    if (serves() && !requires_login()) return "the node requires no login";
+    world.cluster.wait(4 * kSecond);
+  }
+  world.set_links(second, &Network::unblock);
+  return world.cluster.within(10 * kSecond, serves) && requires_login()
+             ? ""
+             : "the node lacks the users";
+}
+
 // A rebuilt node cannot record that at first. It later restarts without its peers.
 inline std::string rebuild_is_recorded_after_sync_errors() {
   QuietCluster world(Mode::kAp);

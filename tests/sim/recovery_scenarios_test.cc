@@ -27,6 +27,8 @@ TEST_CASE("recovery: a late message of a lost disk leaves its successor a voter"
 
 TEST_CASE("recovery: users and roles are saved in spite of one I/O error") {
   CHECK(users_are_saved_after_sync_error() == "");
+  CHECK(unsaved_users_are_fetched_again(Mode::kCp) == "");
+  CHECK(unsaved_users_are_fetched_again(Mode::kAp) == "");
 }
 
 }  // namespace
