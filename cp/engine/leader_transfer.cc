@@ -66,6 +66,7 @@ void LeaderTransfer::poll() {
 void LeaderTransfer::tick(bool degraded) {
   constexpr Micros kBurst = 2 * kSecond, kBackoffMin = 4 * kSecond, kBackoffMax = 60 * kSecond;
   const Micros now = ctx_.now.monotonic;
+  if (!degraded && std::exchange(has_handed_over_, false)) next_attempt_at_ = backoff_ = 0;
   if (degraded && ctx_.raft.is_leader() && !ctx_.stopping) {
     if (now < next_attempt_at_) return;
     if (burst_ends_at_ < 0) {
@@ -75,6 +76,10 @@ void LeaderTransfer::tick(bool degraded) {
     tell_to_campaign(successor_);
     next_attempt_at_ = now + kResendAfter;
     if (now < burst_ends_at_) return;
+  }
+  // A successor with the same fault would hand the leadership back at once.
+  if (degraded && burst_ends_at_ >= 0) {
+    has_handed_over_ = !ctx_.raft.is_leader();
     next_attempt_at_ = now + backoff_;
     backoff_ = std::min(2 * backoff_, kBackoffMax);
   }

@@ -38,9 +38,10 @@ class LeaderTransfer {
   const Membership& members_;
   std::optional<Requested> requested_;
   Micros next_attempt_at_ = 0;
-  Micros burst_ends_at_ = -1;  // -1: no burst is running
-  Micros backoff_ = 0;         // after the next burst
-  MemberId successor_;         // of this burst
+  Micros burst_ends_at_ = -1;     // -1: no burst is running
+  Micros backoff_ = 0;            // after the next burst
+  MemberId successor_;            // of this burst
+  bool has_handed_over_ = false;  // since the node became degraded
 };
 
 }  // namespace capstan::cp

@@ -265,9 +265,12 @@ void Proposals::resend(bool all) {
   bool has_repeated = false;
   for (auto at = forwards_.begin(); at != forwards_.end();) {
     auto& [number, sent] = *at++;
-    const bool is_due = all || (has_repeated && sent.ordered) ||
-                        ctx_.since(sent.sent_at) >= resend_timeout(sent.bytes);
-    if (!is_due) continue;
+    // Copies of a large message would congest a slow link, so its timeout doubles.
+    constexpr unsigned kDoublingsMax = 4;
+    const Micros timeout = resend_timeout(sent.bytes);
+    const bool is_late = ctx_.since(sent.sent_at) >= timeout << sent.timeouts;
+    if (is_late && timeout > kResendAfter && sent.timeouts < kDoublingsMax) ++sent.timeouts;
+    if (!is_late && !all && !(has_repeated && sent.ordered)) continue;
     std::erase_if(sent.sequences, [this](std::uint64_t s) { return !writes_.contains(s); });
     // A write that was offered in another term may be in that term's log.
     if (sent.sequences.empty() || sent.term != ctx_.raft.term()) {

@@ -105,6 +105,7 @@ class Proposals {
     Micros sent_at = 0;
     std::size_t bytes = 0;
     bool ordered = false;
+    unsigned timeouts = 0;
   };
   void send_forward(std::uint64_t number, InFlight& sent);
   std::optional<Refusal> encode(Request& request, const Who& who, Write& write);

@@ -48,6 +48,12 @@ TEST_CASE_FIXTURE(test::FollowerRig,
     proposals.resend(false);
     CHECK(take<Forward>().size() == repeated);
   }
+  // The large one is repeated after 4, 8 and 16 more intervals.
+  for (int interval = 1; interval <= 28; ++interval) {
+    pass(kResendAfter);
+    proposals.resend(false);
+    CHECK(take<Forward>().size() == (interval == 4 || interval == 12 || interval == 28 ? 2 : 1));
+  }
 }
 
 }  // namespace
