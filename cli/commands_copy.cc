@@ -108,8 +108,13 @@ int fail_at(const Invocation& call, Server& server, const std::string& problem, 
 // Opens both servers. Returns kExitDone if the task can start.
 int prepare(const Invocation& call, const Task& task) {
   for (Server* server : {&task.source, &task.target}) {
-    if (const Status opened = server->open(); !opened)
-      return fail_at(call, *server, opened.error().context, kExitNotAllowed);
+    const Status opened = server->open();
+    if (opened) continue;
+    std::string problem = opened.error().context;
+    if (!server->options().tls && server->connection().bytes_read() == 0) {
+      problem += "\nCheck the address. A server that requires TLS needs rediss://HOST:PORT.";
+    }
+    return fail_at(call, *server, problem, kExitNotAllowed);
   }
   const auto& into = task.target.options().database;
   if (task.action != Action::kVerify && task.source.shares_data_with(task.target) &&

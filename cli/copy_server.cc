@@ -102,7 +102,11 @@ Status Server::open() {
     info_[line.substr(0, colon)] = trim_whitespace(ByteView(line).substr(colon + 1));
   }
   const OwnedReply probe = connection_.call({"PEXPIRETIME", "key"});
-  if (probe.is_error("NOAUTH") || !connection_.failure().empty()) return probe.error();
+  if (probe.is_error("NOAUTH")) {
+    return fail(ErrorCode::kInvalid, std::string(probe.text()) + "\nSet --" + options_.role +
+                                         "-user and --" + options_.role + "-password.");
+  }
+  if (!connection_.failure().empty()) return probe.error();
   has_redis_7_ = is_capstan() || !probe.is_error("ERR");
   if (is_capstan()) read_cluster();
   return {};

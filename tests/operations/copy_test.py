@@ -342,7 +342,8 @@ def tls_and_passwords(node, mode):
                 ([reader, capstan, *flags, "--source-password=no"], 8, "WRONGPASS"),
                 ([reader, capstan, *flags, "--target-password=no"], 8, "WRONGPASS"),
                 ([reader, f"rediss://{node.address}", *flags], 8, "NOAUTH"),
-                ([plain, node.port], 7, "target")]:
+                ([reader, f"rediss://{node.address}", *flags], 8, "--target-user"),
+                ([plain, node.port], 7, "rediss://"), ([plain, node.port], 7, "target")]:
             error = copy(*arguments, code=code).stderr
             assert cause in error and ROOT_LOGIN[1] not in error, error
         copy(reader, capstan, *flags)
