@@ -51,13 +51,13 @@ RespPlan plan_script(const ScriptCall& call, ScriptPublisher publish) {
   RespPlan plan;
   plan.add<DataRequest>() = call.request();
   plan.say = [publish = std::move(publish)](RespWriter& out, TxnResult& txn) {
-    const auto& result = std::get<DataResult>(txn.responses.at(0).result);
+    auto& result = std::get<DataResult>(txn.responses.at(0).result);
     if (const auto* error = std::get_if<DataError>(&result.value)) return out.error(error->text);
-    const auto& parts = std::get<std::vector<DataResult>>(result.value);
+    auto& parts = std::get<std::vector<DataResult>>(result.value);
     const auto part = [&](std::size_t i) -> ByteView {
       return std::get<std::string>(parts.at(i).value);
     };
-    out.raw(part(0));
+    out.adopt(std::get<std::string>(std::move(parts.at(0).value)));
     for (std::size_t i = 1; i < parts.size(); i += 2) publish(part(i), part(i + 1));
   };
   return plan;

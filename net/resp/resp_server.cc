@@ -416,6 +416,7 @@ void RespSession::answer(std::uint64_t number, Reply& reply) {
                  {.body = std::move(more), .request_id = {}, .caller = self->caller(self->token_)});
     });
   } else if (slot.standalone && is_long_reply(reply.body) && is_good(reply)) {
+    if (slot.steps && slot.steps->detach) slot.steps->detach(version_, reply);
     write_long_reply(number, std::move(reply.body));
   } else {
     write_reply(number - first_, reply);
@@ -427,7 +428,7 @@ void RespSession::answer(std::uint64_t number, Reply& reply) {
 void RespSession::write_reply(std::size_t index, Reply& reply) {
   Slot& slot = pipe_[index];
   // Consecutive replies share one buffer, unless a part of it has been sent.
-  if (index > (sent_ > 0 ? 1U : 0U)) {
+  if (index > (sent_ > 0 ? 1U : 0U) && (slot.standalone || !is_long_reply(reply.body))) {
     Slot& previous = pipe_[index - 1];
     if (previous.ready && previous.said.size() < kJoinedBytes) slot.said.swap(previous.said);
   }
@@ -594,7 +595,7 @@ void RespSession::advance_blocked() {
         self->deliveries_.add(self->blocked_slot_, *result, self->caller(self->token_));
       }
       self->database().translate(pop.command().before_keys.front(), *result);
-      self->unblock([&](RespWriter& out) { pop.command().write_reply(out, *result); });
+      self->unblock_with(*std::move(result));
     } else {
       return self->wake();
     }
@@ -631,6 +632,22 @@ void RespSession::abandon_blocked(std::string_view error) {
   held_up_ = false;
   if (!input_ended_ && fail_over(blocked_slot_)) return blocked_.reset();
   unblock([&](RespWriter& out) { out.error(std::string(error) + ". Nothing was popped"); });
+}
+
+void RespSession::unblock_with(DataResult&& result) {
+  ReplyBody body;
+  auto& responses = body.emplace<TxnResult>().responses;
+  const DataResult& popped = responses.emplace_back().result.emplace<DataResult>(std::move(result));
+  if (!is_long_reply(body)) {
+    return unblock([&](RespWriter& out) { blocked_->command().write_reply(out, popped); });
+  }
+  Slot& slot = pipe_[blocked_slot_ - first_];
+  slot.say_plan = [command = blocked_->command()](RespWriter& out, TxnResult& txn) {
+    command.write_reply(out, std::get<DataResult>(txn.responses.front().result));
+  };
+  blocked_.reset();
+  count_pending(Kind::kSession);
+  write_long_reply(blocked_slot_, std::move(body));
 }
 
 void RespSession::unblock(const std::function<void(RespWriter&)>& write) {

@@ -246,14 +246,14 @@ void RespSession::exec(const RespArgs&) {
   TxnRequest& all = joined->request;
   const bool watches = !all.compare.empty();
   if (all.success.empty() && !watches) return say([](RespWriter& out) { out.array(0); });
-  Steps steps{std::move(joined->say), nullptr, watches};
+  Steps steps{std::move(joined->say), nullptr, watches, std::move(joined->detach)};
   if (joined->status) {
     joined->status->add_probes(all, [this](const std::string& key) {
       return is_permitted(RangeRequest{.range = {key, ""}});
     });
     steps.next = [status = std::move(joined->status)](Reply& reply) { return status->next(reply); };
   }
-  ask(joined->kind, std::move(all), std::move(steps), joined->standalone);
+  ask(joined->kind, std::move(all), std::move(steps), true);
 }
 
 void RespSession::multi(const RespArgs&) {

@@ -73,6 +73,7 @@ class RespSession final : public Session,
     Say say;
     Next next;
     bool watches = false;  // WATCH or its EXEC, whose reads are always linearizable
+    RespTransaction::Detach detach = {};
   };
   struct Slot {
     std::string said;  // can start with the replies of earlier slots, which are then empty
@@ -199,6 +200,7 @@ class RespSession final : public Session,
   void advance_blocked();
   // Extends the answer to a pop, so that its elements return if the connection is closed first.
   Answer returning_elements(Answer deliver);
+  void unblock_with(DataResult&& result);
   void unblock(const std::function<void(RespWriter&)>& write);
   // Ends the wait and the connection. The later commands may rely on its result, so none runs.
   void abandon_blocked(std::string_view error);

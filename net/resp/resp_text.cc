@@ -202,6 +202,15 @@ void RespWriter::head(char type, std::int64_t count) {
   out_.append(text.data(), static_cast<std::size_t>(end - text.data()));
 }
 
+void RespWriter::adopt(std::string&& reply) {
+  constexpr std::size_t kPieceBytes = std::size_t{64} << 10;
+  if (out_.empty() && reply.size() > kPieceBytes) return out_.swap(reply);
+  for (std::size_t at = 0; at < reply.size(); at += kPieceBytes) {
+    if (at > 0) SlicedTask::count_work(kPieceBytes / kBytesPerWork);
+    out_.append(reply, at, kPieceBytes);
+  }
+}
+
 void RespWriter::simple(ByteView text) {
   append_all(out_, "+", text, "\r\n");
 }

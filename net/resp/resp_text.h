@@ -87,6 +87,7 @@ class RespWriter {
   void bulk(ByteView bytes);
   void verbatim(ByteView text);  // text for people; a bulk string in version 2
   void raw(ByteView reply) { out_ += reply; }  // already in this protocol version
+  void adopt(std::string&& reply);             // as raw(), but a long one delays no other client
   void null();
   void null_array();
   void array(std::size_t count);  // as many replies follow

@@ -18,11 +18,8 @@ void check_pattern_in_engine(RespPlan& plan) {
   plan.pattern->is_checked = true;
 }
 
-void write_exec_reply(RespWriter& out, TxnResult& txn, std::vector<RespPlan>& plans,
-                      const std::vector<bool>& nested) {
-  if (!txn.succeeded) return out.null_array();
-  out.array(plans.size());
-  for (std::size_t i = 0; i < plans.size(); ++i) {
+struct ExecReply {
+  void write_command(RespWriter& out, TxnResult& txn, std::size_t i) {
     ResponseOp& response = txn.responses.at(i);
     if (!nested[i]) {
       TxnResult one{true, {}};
@@ -31,7 +28,24 @@ void write_exec_reply(RespWriter& out, TxnResult& txn, std::vector<RespPlan>& pl
     }
     plans[i].say(out, std::get<TxnResult>(response.result));
   }
-}
+
+  // The text joins the result, so that the memory budget counts it.
+  void detach(int version, TxnResult& txn, std::size_t i) {
+    std::string text;
+    RespWriter early(text, version);
+    write_command(early, txn, i);
+    auto& responses = std::get<TxnResult>(txn.responses[i].result).responses;
+    responses.emplace_back().result.emplace<DataResult>().value = std::move(text);
+    nested[i] = true;
+    plans[i].say = [](RespWriter& out, TxnResult& own) {
+      auto& written = std::get<DataResult>(own.responses.back().result);
+      out.adopt(std::get<std::string>(std::move(written.value)));
+    };
+  }
+
+  std::vector<RespPlan> plans;
+  std::vector<bool> nested;
+};
 
 }  // namespace
 
@@ -70,7 +84,7 @@ std::optional<std::string> RespTransaction::add(RespPlan plan, const RespArgs& a
   }
   if (aborted_) return std::nullopt;
   writes_ |= traits.writes;
-  standalone_ &= traits.standalone;
+  if (!traits.standalone) attached_.push_back(plans_.size());
   plan_bytes_ += sizeof(RespPlan) + structure_bytes(plan.ask);
   plans_.push_back(std::move(plan));
   return std::nullopt;
@@ -115,12 +129,23 @@ std::expected<RespTransaction::Joined, std::string> RespTransaction::join(
     all.success.push_back(nested.back() ? RequestOp{std::move(command)}
                                         : std::move(command.success.front()));
   }
-  auto say = [plans = std::move(plans_), nested = std::move(nested)](RespWriter& out,
-                                                                     Reply& reply) mutable {
-    write_exec_reply(out, std::get<TxnResult>(reply.body), plans, nested);
+  const auto exec = std::make_shared<ExecReply>(ExecReply{std::move(plans_), std::move(nested)});
+  auto say = [exec](RespWriter& out, Reply& reply) {
+    auto& txn = std::get<TxnResult>(reply.body);
+    if (!txn.succeeded) return out.null_array();
+    out.array(exec->plans.size());
+    for (std::size_t i = 0; i < exec->plans.size(); ++i) exec->write_command(out, txn, i);
   };
+  Detach detach;
+  if (!attached_.empty()) {
+    detach = [exec, attached = std::move(attached_)](int version, Reply& reply) {
+      auto& txn = std::get<TxnResult>(reply.body);
+      if (!txn.succeeded) return;
+      for (const std::size_t i : attached) exec->detach(version, txn, i);
+    };
+  }
   const RespCommand::Kind of_exec = kind();
-  return Joined{std::move(all), std::move(say), std::move(status_), of_exec, standalone_};
+  return Joined{std::move(all), std::move(say), std::move(status_), of_exec, std::move(detach)};
 }
 
 RespCommand::Kind RespTransaction::kind() const {

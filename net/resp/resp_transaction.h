@@ -35,12 +35,15 @@ class RespTransaction {
     bool writes = false, publishes = false;
     bool standalone = false;  // writing the reply does not use the connection
   };
+  // Writes the replies that use the connection, so that `say` no longer does. The number is the
+  // protocol version.
+  using Detach = std::move_only_function<void(int, Reply&)>;
   struct Joined {
     TxnRequest request;
     std::move_only_function<void(RespWriter&, Reply&)> say;
     std::unique_ptr<TransactionStatus> status;  // null without DBSIZE and INFO
     RespCommand::Kind kind;                     // kSession: later commands must wait
-    bool standalone;
+    Detach detach;                              // null if all commands are standalone
   };
 
   // A WATCH counts as failed from begin_watch() until finish_watch().
@@ -73,11 +76,12 @@ class RespTransaction {
   std::expected<Joined, std::string> join(ClusterVersion active) &&;
 
  private:
-  bool open_ = false, aborted_ = false, writes_ = false, standalone_ = true;
+  bool open_ = false, aborted_ = false, writes_ = false;
   int failed_watches_ = 0;
   Limits limits_;
   std::vector<Compare> watched_;
   std::vector<RespPlan> plans_;
+  std::vector<std::size_t> attached_;      // the plans that are not standalone
   std::set<const SharedScript*> scripts_;  // the plans own them
   std::unique_ptr<TransactionStatus> status_;
   std::optional<std::size_t> database_;

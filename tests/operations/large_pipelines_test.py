@@ -27,4 +27,23 @@ def large_replies_between_writes_wait_for_the_client(node, _mode):
     assert_equal([len(reply) for reply in replies[1::2]], [0] * 30 + [10] * 20)
 
 
+@node_case(MODES)
+def long_replies_of_every_kind_keep_their_places(node, mode):
+    for values in ([str(i) for i in range(6000)], [letter * 10**6 for letter in "abc"]):
+        script = ("EVAL", "return redis.call('LRANGE', KEYS[1], 0, -1)", 1, "l")
+        queued = [("PUBLISH", "c", "m"), ("LRANGE", "l", 0, -1), script, ("ECHO", "last")]
+        steps = [(script, values), (("MULTI",), "OK"), *((each, "QUEUED") for each in queued),
+                 (("EXEC",), [0, values, values, "last"]), (("ECHO", "x"), "x"), (script, values),
+                 (("BLMPOP", 0, 1, "l", "LEFT", "COUNT", len(values)), ["l", values]),
+                 (("EXISTS", "l", "s"), 0)]
+        if mode == "cp":
+            entries = [[f"{i + 1}-0", ["f", value]] for i, value in enumerate(values)]
+            steps += [(("XADD", "s", name, *fields), name) for name, fields in entries]
+            steps += [(("XREAD", "BLOCK", 0, "STREAMS", "s", 0), [["s", entries]]),
+                      (("DEL", "s"), 1)]
+        node.pipeline([("RPUSH", "l", value) for value in values])
+        commands, replies = zip(*steps, strict=True)
+        assert_equal(node.pipeline(commands), list(replies))
+
+
 main()

@@ -84,6 +84,15 @@ TEST_CASE("reply jobs: long Redis replies keep their places in a pipeline") {
     client.handler.answer_waiting();
     CHECK(loop.run() >= shape.iterations_min());
     CHECK((client.hear() == "*1\r\n" + list));
+
+    // ECHO is answered by the connection, as PUBLISH is.
+    client.say("multi\r\nhvals a\r\necho x");
+    std::get<TxnResult>(client.handler.forced->body).responses.emplace_back().result =
+        TxnResult{true, {}};
+    client.say("exec");
+    client.handler.answer_waiting();
+    CHECK(loop.run() >= shape.iterations_min());
+    CHECK((client.hear() == "*2\r\n" + list + "$1\r\nx\r\n"));
     CHECK(client.context.budget.usage().total() == 0);
   }
 }
