@@ -3,6 +3,7 @@
 // A function of the library runs outside the instruction count, so a guard charges it first. The
 // guard also limits the arguments whose conversion would depend on the CPU.
 #include <algorithm>
+#include <array>
 #include <cmath>
 #include <cstdlib>
 #include <span>
@@ -234,6 +235,40 @@ int divide_counted(lua_State* lua) {
   return 1;
 }
 
+// Lua's fmod and ldexp check both arguments in one expression, so the compiler decides which error
+// a script sees. These versions have the order of x86-64.
+int divide_in_order(lua_State* lua) {
+  const double divisor = luaL_checknumber(lua, 2);
+  lua_pushnumber(lua, std::fmod(luaL_checknumber(lua, 1), divisor));
+  return 1;
+}
+
+int scale_in_order(lua_State* lua) {
+  const auto exponent = static_cast<int>(luaL_checkinteger(lua, 2));
+  lua_pushnumber(lua, std::ldexp(luaL_checknumber(lua, 1), exponent));
+  return 1;
+}
+
+// Changes a function of the table on top in place. A new closure would move later objects, and a
+// script can see their addresses.
+void redirect_function(lua_State* lua, const char* name, lua_CFunction function) {
+  struct ClosureLayout {
+    std::array<char, 32> header;
+    lua_CFunction function;
+  };
+  lua_getfield(lua, -1, name);
+  static_cast<ClosureLayout*>(const_cast<void*>(lua_topointer(lua, -1)))->function = function;
+  CAPSTAN_ASSERT(lua_tocfunction(lua, -1) == function);
+  lua_pop(lua, 1);
+}
+
+int open_ordered_math(lua_State* lua) {
+  luaopen_math(lua);
+  redirect_function(lua, "fmod", divide_in_order);  // math.mod is the same closure
+  redirect_function(lua, "ldexp", scale_in_order);
+  return 1;
+}
+
 // The charge also raises the error of a limit again.
 bool try_call(lua_State* lua, int arguments) {
   LuaSandbox& sandbox = LuaSandbox::of(lua);
@@ -310,7 +345,7 @@ void open_standard_library(lua_State* lua, bool with_math) {
   lua_register(lua, "pcall", protected_call);
   lua_register(lua, "xpcall", call_with_handler);
   open_guarded(lua, luaopen_string, kString);
-  if (with_math) open_guarded(lua, luaopen_math, kMath);
+  if (with_math) open_guarded(lua, open_ordered_math, kMath);
   open_guarded(lua, luaopen_table, kTable);
   lua_pushcfunction(lua, concatenate);
   lua_setfield(lua, 1, "concat");
