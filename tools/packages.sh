@@ -12,6 +12,9 @@ flock 9
 log=$PWD/build/run.log
 : >"$log"
 
+# The tier machines includes the cross build.
+case "$(uname -m) $* " in x86_64*' machines '*) set -- "$@" arm64 ;; esac
+
 missing() { # LIST...
   # shellcheck disable=SC2016 # the format belongs to dpkg-query
   installed=$(dpkg-query -W -f '${db:Status-Status} ${Package} \n' | grep '^installed ')
@@ -161,6 +164,20 @@ fetch_machines() { # CHECKOUT
     mkfs.ext4 -q -d scratch/root root.ext4 2G
 }
 
+# Unpacks the arm64 libraries of build.txt with all their dependencies. Installing them could
+# upgrade the native libraries. CMake's description of Cap'n Proto also requires its programs.
+fetch_arm64() { # CHECKOUT
+  libraries=$(grep -e '-dev$' -e '^libjs-' -e '^capnproto$' "$1/tools/packages/build.txt")
+  set -- -o APT::Architecture=arm64 -o APT::Architectures=arm64 -o Dir::State::status=/dev/null
+  # shellcheck disable=SC2086 # one argument for each package
+  private apt-get "$@" update &&
+    private apt-get "$@" install -y --download-only --no-install-recommends $libraries &&
+    unpack_archives || return
+  [ -e lib ] || ln -s usr/lib lib
+  # An absolute link would name a file of the host.
+  find . -lname '/*' | while read -r link; do ln -sfnr ".$(readlink "$link")" "$link" || exit; done
+}
+
 unavailable() { echo "cannot download $1, so the tests that need it will be skipped; see $log"; }
 
 if command -v dpkg-query >/dev/null && command -v apt-get >/dev/null; then
@@ -199,6 +216,9 @@ for list; do
       # The suites give the reason for their skip.
       [ "$(id -u) $(uname -m)" = '0 x86_64' ] || continue
       download build/machines fetch_machines "$PWD" || unavailable 'a Debian guest'
+      ;;
+    arm64)
+      download build/arm64-root fetch_arm64 "$PWD" || unavailable 'the arm64 libraries'
       ;;
     bench)
       download build/peers/etcd fetch_etcd sid || download build/peers/etcd fetch_etcd trixie ||
