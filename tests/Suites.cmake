@@ -80,6 +80,8 @@ function(capstan_suite name)
   endif()
   if(CAPSTAN_SANITIZE)
     math(EXPR timeout "2 * ${timeout}")
+  elseif(CMAKE_CROSSCOMPILING)
+    math(EXPR timeout "10 * ${timeout}")
   endif()
   if(name IN_LIST process_sample
       OR ("${suite_LABELS}" MATCHES "unit|simulation" AND NOT "long" IN_LIST suite_LABELS))
@@ -118,7 +120,7 @@ set(exclusive app/process)
 function(capstan_doctest_suite source)
   string(REGEX REPLACE "_test\\.cc$" "" name ${source})
   string(REGEX MATCH "^[^/]+" directory ${name})
-  set(command $<TARGET_FILE:${directory}_tests>)
+  set(command ${CMAKE_CROSSCOMPILING_EMULATOR} $<TARGET_FILE:${directory}_tests>)
   string(REGEX MATCH ";${name}=([0-9]+)" slow ";${durations}")
   set(seconds ${CMAKE_MATCH_1})
 
@@ -312,7 +314,18 @@ endforeach()
 # The build of the image needs the Debian mirror, so the script makes its private network itself.
 capstan_suite(machines/image SECONDS 180
   COMMAND ${python} ${root}/tests/machines/image_test.py ${program})
-set_tests_properties(machines/image PROPERTIES RUN_SERIAL ON)
+foreach(name arm64 arm64_unit)  # each builds its programs first
+  capstan_suite(machines/${name} SECONDS 2400 REALTIME ${realtime_slots}
+    COMMAND env CAPSTAN_TEST_DEADLINE=300
+      ${python} ${root}/tests/machines/${name}_test.py ${program})
+endforeach()
+set_tests_properties(machines/image machines/arm64 machines/arm64_unit PROPERTIES RUN_SERIAL ON)
+if(CMAKE_CROSSCOMPILING)
+  list(JOIN CMAKE_CROSSCOMPILING_EMULATOR "' '" emulator)
+  file(GENERATE OUTPUT ${CMAKE_BINARY_DIR}/capstan-emulated
+    CONTENT "#!/bin/sh\nexec '${emulator}' '${program}' \"$@\"\n"
+    FILE_PERMISSIONS OWNER_READ OWNER_WRITE OWNER_EXECUTE)
+endif()
 foreach(mode cp ap)
   capstan_suite(soak/production_${mode} LABELS production SECONDS 7200 REALTIME ${realtime_slots}
     COMMAND ${python} ${root}/tests/soak/production_test.py ${program} ${mode})

@@ -14,7 +14,7 @@ tiers:
   deploy       validation of deploy/ with docker-compose and kube-apiserver
   apps         kube-apiserver, Patroni and Redis libraries; needs micromamba
   apps-large   Redis libraries with large payloads, bulk calls and backlogs
-  machines     power loss and systemd in qemu, and the image under buildah; needs root
+  machines     power loss, systemd and arm64 in qemu, and the image under buildah; needs root
   soak         two hours of load, faults and maintenance in each mode
   release      functional, long and bugs
   all          everything except apps, apps-large, machines and soak
