@@ -3,9 +3,13 @@
 #include <algorithm>
 #include <iterator>
 
-// GCC 12 has no #embed: the assembler reads the file, between two symbols.
+// GCC 12 has no #embed: the assembler reads the file, between two symbols. They are global, because
+// the arm64 linker gives all local symbols of a section one entry in the global offset table.
 #define CAPSTAN_EMBED(symbol, path)             \
   asm(".pushsection .rodata\n"                  \
+      ".globl capstan_web_" #symbol             \
+      ", capstan_web_" #symbol                  \
+      "_end\n"                                  \
       "capstan_web_" #symbol                    \
       ":\n"                                     \
       ".incbin \"" path                         \
