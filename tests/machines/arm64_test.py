@@ -232,6 +232,14 @@ def files_open_on_the_other_processor(mode, writer):
             model.verify(cluster)
 
 
+@case
+def embedded_files_are_complete():
+    with cluster_of("cp", ARM) as cluster:
+        for path in (ROOT / "web").iterdir():
+            if path.suffix not in (".cc", ".h"):
+                assert_equal(cluster.nodes[0].http(f"/web/{path.name}"), (200, path.read_text()))
+
+
 @case(["logged_scripts", "one_directory_restores/ap/0.3.0/n3", "sorted_run_opens"])
 def released_files_open_on_arm64(name):
     run(sys.executable, "-B", ROOT / "tests/operations/fixtures_test.py", emulated_program(), name)
