@@ -167,7 +167,7 @@ inline std::string expire_backlog(bool first_member_hangs, int keys = 2000, int 
   if (world.status(2).keys > 0) return "expired keys stay";
   // A standby may take the last few keys.
   const auto has_helped = [&](std::size_t node, Sequence before) {
-    return writes(node).value - before.value > static_cast<std::uint64_t>(50 * (fields + 2));
+    return writes(node).value - before.value > 50 * (static_cast<std::uint64_t>(fields) + 2);
   };
   const bool is_single = has_helped(1, second) == first_member_hangs && !has_helped(2, third);
   return is_single ? "" : "several members have expired the same keys";
