@@ -54,6 +54,17 @@ void add_unlisted(const std::vector<ApiAnswer>& answers, const std::vector<PeerS
   }
 }
 
+std::string wrong_node_warning(const StatusResult& found, const NodeView& expected) {
+  const std::string problem = found.name + " answers at " + expected.address;
+  if (found.name == expected.name) {
+    return problem +
+           " with another member ID. Its data directory belongs to a former member or to another "
+           "cluster. Restart it on the current directory, or on an empty one.";
+  }
+  return problem + ", the address of " + expected.name +
+         ". Compare capstan members with the settings of both nodes.";
+}
+
 // The members explain a peer that is down. They cannot see that only its client address fails.
 bool is_reached_by_peers(const std::vector<ApiAnswer>& answers, MemberId member) {
   return std::ranges::any_of(answers, [&](const ApiAnswer& answer) {
@@ -109,9 +120,7 @@ ClusterSurvey survey_cluster(Cli& cli, const std::vector<PeerStatus>& members,
       }
       if (const StatusResult* other = status_of(*answer)) {
         view.why = "wrong node";
-        survey.warnings.push_back(other->name + " answers at " + view.address +
-                                  ", the address of " + member.name +
-                                  ". Compare capstan members with the settings of both nodes.");
+        survey.warnings.push_back(wrong_node_warning(*other, view));
       } else if (answer->reply.reason == Reason::kUnreachable) {
         survey.warnings.push_back(answer->why);
       } else if (!answer->why.empty() && is_reached_by_peers(answers, member.id)) {

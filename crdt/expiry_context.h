@@ -13,7 +13,8 @@
 //
 // An old copy can later write in an omitted incarnation, which existing contexts then cover. It
 // therefore repeats its renewals (ap/replica/timestamp_repair.h). A concurrent renewal on another
-// node keeps the copy's other writes, although it has not seen them.
+// node keeps the copy's other writes, although it has not seen them. A context that removes
+// writes must not omit that incarnation: see exact() and expanded().
 #pragma once
 
 #include <algorithm>
@@ -50,6 +51,21 @@ class ExpiryContext {
       while (from != first && !implies_earlier(from->first)) --from;
       if (!implies_earlier(from->first)) out.entries_.raise({node, 0}, {1});
       for (; from != end; ++from) out.entries_.raise(from->first, from->second);
+    }
+    return out;
+  }
+
+  // Covers what `seen` covers, and omits no incarnation.
+  static ExpiryContext exact(const VersionVector& seen) { return of(seen, seen, {}); }
+  // Replaces omitted incarnations with their entries in `seen`. If an actor has an entry in
+  // `complete`, `seen` must cover what the writer had seen of its earlier incarnations.
+  ExpiryContext expanded(const VersionVector& seen, const VersionVector& complete) const {
+    ExpiryContext out = *this;
+    for (const auto& [actor, last] : seen.entries()) {
+      const Actor* first = first_of(entries_, actor.node);
+      if (first == nullptr || first->incarnation <= 1 || !complete.of(*first)) continue;
+      out.entries_.raise({actor.node, 0}, {1});
+      if (actor < *first) out.entries_.raise(actor, last);
     }
     return out;
   }

@@ -471,6 +471,7 @@ bool Engine::busy() const { return state_->jobs.running(); }
 bool Engine::holds_requests() const { return state_->held.size() > 0; }
 bool Engine::idle() const { return state_->jobs.idle(); }
 void Engine::set_first_slice(std::size_t work) { state_->jobs.set_first_slice(work); }
+void Engine::set_sync_list_keys(std::size_t keys) { state_->replica.set_list_keys_max(keys); }
 
 bool Engine::ready() const { return !state_->access.refusal(false); }
 bool Engine::filling() const { return state_->replica.filling(); }

@@ -17,6 +17,7 @@
 
 #include <cstddef>
 #include <functional>
+#include <map>
 #include <memory>
 #include <optional>
 #include <set>
@@ -118,6 +119,8 @@ class Engine final : public capstan::Engine {
   bool holds_requests() const;
   // For tests: suspends each job after this much work, at most SlicedTask::kSliceWork.
   void set_first_slice(std::size_t work);
+  // For tests: replaces EngineConfig::sync_list_keys.
+  void set_sync_list_keys(std::size_t keys);
 
   // Above the quota, clients cannot add data on this node. Replication continues. 0: no quota.
   void set_quota(std::uint64_t bytes);
@@ -190,6 +193,9 @@ class Engine final : public capstan::Engine {
   bool filling() const;
   // Of such a copy: what only it had is still to come back.
   bool keeps_back() const;
+  // See Rebuild::set_moved() and Rebuild::postpone().
+  void set_moved_writes(std::map<std::string, VersionVector> moved);
+  void postpone_salvage();
 
   // For oracles in tests: what equal vectors must agree on. `whole` is false while a bucket is
   // ahead of the vector; then the pair says nothing.

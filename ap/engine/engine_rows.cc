@@ -82,6 +82,12 @@ void Engine::annotate(Loss& loss) const { state_->names.annotate(loss); }
 
 void Engine::hurry_conflicts() { state_->replica.conflicts().hurry(); }
 
+void Engine::set_moved_writes(std::map<std::string, VersionVector> moved) {
+  state_->replica.rebuild().set_moved(std::move(moved));
+}
+
+void Engine::postpone_salvage() { state_->replica.rebuild().postpone(); }
+
 bool Engine::evict_rows(const StoredRows& rows, const VersionVector& taken_along,
                         const VersionVector& orphans, bool deletes) {
   State& s = *state_;

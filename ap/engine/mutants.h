@@ -30,6 +30,7 @@ CAPSTAN_ENGINE_MUTANT(contents_not_awaited);   // a quorum read misses the conte
 CAPSTAN_ENGINE_MUTANT(local_renewal_awaited);  // it waits for a lost node's `local` renewal
 CAPSTAN_ENGINE_MUTANT(expiry_awaits_all);      // no value is freed while a member is unreachable
 CAPSTAN_ENGINE_MUTANT(standby_joins_backlog);  // every member expires the keys of a backlog
+CAPSTAN_ENGINE_MUTANT(expiry_ignores_writes);  // it removes a constant number of keys per tick
 CAPSTAN_ENGINE_MUTANT(refusal_expires_key);    // a command expires its key before it is refused
 CAPSTAN_ENGINE_MUTANT(unstable_row_deleted);   // an expiry is final although a member lacks the row
 CAPSTAN_ENGINE_MUTANT(hidden_rows_skipped);    // an expired renewal restores rows without a TTL

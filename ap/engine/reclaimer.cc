@@ -139,6 +139,7 @@ bool Reclaimer::expire(Micros upto) {
   // A key and its deadline take two revisions. A key that waits for a sweep stays due, and must not
   // hide the others.
   const Revision before = replica_.revision();
+  if (mutants::expiry_ignores_writes) expired_at_ = before;
   const std::size_t allowed = kExpiriesMin + (before.value - expired_at_.value) / 2;
   const std::size_t listed = std::min(allowed + sweeps_.size(), 2 * kRowsPerIteration);
   const std::vector<std::string> keys = replica_.moments().due(upto / kMillisecond, {}, listed);

@@ -63,8 +63,8 @@ void ReplicaData::remove_later(const std::string& key) {
   if (has(key)) erase(key);
   Moment deletion{.ms = now(), .content = {}, .state = Moment::State::kDeleted};
   const VersionVector seen = replica_.shown();
-  deletion.seen = mutants::deletion_covers_old_copy ? replica_.shown_context()
-                                                    : ExpiryContext::of(seen, seen, {});
+  deletion.seen =
+      mutants::deletion_covers_old_copy ? replica_.shown_context() : ExpiryContext::exact(seen);
   wrote(replica_.assign(expiry_name(key), encode_moment(deletion)));
   done_.deleted.push_back(key);
 }

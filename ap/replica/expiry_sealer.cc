@@ -41,6 +41,12 @@ bool misses_passed_time(const CellStore& cells, const std::string& row, ByteView
 
 std::int64_t ExpirySealer::now_ms() const { return causal_.time().earliest / kMillisecond; }
 
+// An isolated old copy may be writing in an early incarnation, so a seal omits none.
+ExpiryContext ExpirySealer::context_of(const VersionVector& seen) const {
+  const bool omits = mutants::old_copy_write_seen || mutants::earlier_incarnations_assumed;
+  return omits ? stability_.context_of(seen) : ExpiryContext::exact(seen);
+}
+
 bool ExpirySealer::may_have_expired() const {
   return cells_.expiries().maybe_due(now_ms() + kEarlyExpiryMs);
 }
@@ -126,16 +132,16 @@ void ExpirySealer::prepare(const std::string& key, const Arrival& arrival,
     notice(key, arrival.added_ms || arrival.changes_expiry ? SealNotice::kChanged
                                                            : SealNotice::kReclaimedElsewhere);
   } else if (local && can_seal && needs_own_seal(key, *local, arrival, sender, is_sync)) {
-    seal(key, stability_.context_of(causal_.vector()), true);
+    seal(key, context_of(causal_.vector()), true);
     hidden = sealed = true;
   }
   if (!arrival.changes_expiry) return;
   // A sync removes a time that has passed. Its sender may have received any unstable write after
   // that removal, so its vector does not show what is left to expire.
   if (is_sync && !incoming && hidden && !sealed && !mutants::removed_time_spares &&
-      has_writes_outside(cells_.table(), key, stability_.context_of(stability_.trimmed()))) {
+      has_writes_outside(cells_.table(), key, context_of(stability_.trimmed()))) {
     Moment passed = *local;
-    passed.seen = stability_.context_of(causal_.vector());
+    passed.seen = context_of(causal_.vector());
     passed.totals = cells_.load(key).value_or(Cell()).counter;
     if (passed.lease == 0) outlast(key, std::move(passed));
   }
@@ -144,7 +150,7 @@ void ExpirySealer::prepare(const std::string& key, const Arrival& arrival,
   if (incoming->open() && (!can_seal || incoming->ms > now_ms() || incoming->lease != 0)) return;
 
   const ExpiryContext seen =
-      incoming->open() ? stability_.context_of(sender) : incoming->seen.value_or(ExpiryContext());
+      incoming->open() ? context_of(sender) : incoming->seen.value_or(ExpiryContext());
   const bool has_unseen = has_writes_outside(cells_.table(), key, seen);
   // A sync can bring the contents later than their expiry time.
   if (incoming->open() && (has_unseen || (is_sync && !incoming->content))) {
@@ -172,8 +178,7 @@ bool ExpirySealer::needs_own_seal(const std::string& key, const Moment& latest,
   const std::optional<Moment> incoming = latest_expiry(arrival.times);
   const bool sealed = incoming && incoming->state == Moment::State::kSealed && incoming->seen;
   if (!passed && !(sender_knows && (sealed || arrival.ends_expiry))) return false;
-  return has_writes_outside(cells_.table(), key,
-                            sealed ? *incoming->seen : stability_.context_of(sender));
+  return has_writes_outside(cells_.table(), key, sealed ? *incoming->seen : context_of(sender));
 }
 
 void ExpirySealer::after_merge() {
@@ -213,12 +218,15 @@ void ExpirySealer::seal(const std::string& key, const ExpiryContext& seen, bool 
   Moment sealed{.ms = latest->ms, .content = {}};
   sealed.state = std::max(latest->state, Moment::State::kSealed);
   ExpiryContext covered = seen;
+  // During a sync, a write can overtake the earlier incarnations of its node.
+  VersionVector complete = mutants::seal_covers_old_copy ? VersionVector() : seen.entries();
+  if (held && causal_.any_ahead()) complete.meet(stability_.trimmed());
   for (const Moment& one : all) {
     // The time of another string must stay as it is, and so must a time that has not passed.
     if (one.lease != 0 || (one.content && sealed.content && one.content != sealed.content)) return;
     if (one.open() && one.ms > now_ms() + (held ? kEarlyExpiryMs : 0)) return;
     if (one.content) sealed.content = one.content;
-    if (one.seen) covered.join(*one.seen);
+    if (one.seen) covered.join(one.seen->expanded(seen.entries(), complete));
     sealed.totals.merge(one.totals);
   }
   if (held) sealed.totals.merge(cells_.load(key).value_or(Cell()).counter);

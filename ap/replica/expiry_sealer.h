@@ -64,6 +64,7 @@ class ExpirySealer {
   using Arrivals = std::map<std::string, Arrival>;
 
   std::int64_t now_ms() const;
+  ExpiryContext context_of(const VersionVector& seen) const;
   bool may_have_expired() const;
   void prepare(const std::string& key, const Arrival& arrival, const VersionVector& sender,
                bool is_sync);

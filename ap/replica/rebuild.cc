@@ -85,7 +85,16 @@ void Rebuild::erase_restored() {
   has_rows_ = names.size() == kRowsPerTick;
 }
 
+bool Rebuild::has_moved(const std::string& name, const Dot& dot) const {
+  const std::string key = key_of_row(name);
+  if (key.empty() || is_element(key) || mutants::moved_write_salvaged) return false;
+  return std::ranges::any_of(moved_, [&](const auto& inner) {
+    return key.starts_with(inner.first) && inner.second.covers(dot);
+  });
+}
+
 void Rebuild::tick() {
+  if (std::exchange(idle_ticks_, std::max(idle_ticks_ - 1, 0)) > 0) return;
   if (!has_salvage_ && has_rows_) erase_restored();
   if (!has_salvage_ || state_.filling) return;
   if (!stability_.synced_with_all() && !mutants::back_early) return;
@@ -114,13 +123,14 @@ void Rebuild::tick() {
 void Rebuild::restore(const std::string& row, const Cell& salvaged) {
   const std::string key = key_of(row);
   const auto seen = causal_.context(bucket_of(key));
+  const auto is_unseen = [&](const Dot& dot) { return !seen.covers(dot) && !has_moved(key, dot); };
   const auto is_missing = [&](const Dot& dot) {
-    return !seen.covers(dot) && !peers_.has_node(dot.actor.node);
+    return is_unseen(dot) && !peers_.has_node(dot.actor.node);
   };
   // A peer can crash before it stores a write that has replaced an acknowledged one here. Rows
   // without a client key stay with their origin.
   const Dot& winner = salvaged.tag.dot;
-  const bool origin_lacks_it = !seen.covers(winner) && stability_.is_retired(winner.actor) &&
+  const bool origin_lacks_it = is_unseen(winner) && stability_.is_retired(winner.actor) &&
                                !key_of_row(key).empty() && !mutants::peer_register_dropped;
   repeat_reset(key, salvaged.counter);
   const bool expired = has_expired(row, salvaged);

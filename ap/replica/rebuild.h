@@ -13,7 +13,8 @@
 //   siblings   A value returns only if the key has none. In a row of users, roles or expiry
 //              times, it also returns if it wins over the current one.
 //
-// An increment or an element is not restored after the deadline of its key.
+// An increment or an element is not restored after the deadline of its key. A write that has moved
+// to another keyspace is not restored either, because its new dot would make it look misrouted.
 //
 // No write may be applied twice, so restoring waits for a sync with every member. Several replicas
 // can be corrupted at once, so each restores only its own writes and those of removed members. The
@@ -29,8 +30,10 @@
 #pragma once
 
 #include <cstdint>
+#include <map>
 #include <optional>
 #include <string>
+#include <utility>
 
 #include "ap/replica/expiry_sealer.h"
 #include "ap/replica/local_writer.h"
@@ -64,6 +67,10 @@ class Rebuild {
 
   // node/lifecycle/replica_fill.h decides when.
   void end_filling();
+  // By key prefix: the writes that an inner keyspace has taken from this store.
+  void set_moved(std::map<std::string, VersionVector> moved) { moved_ = std::move(moved); }
+  // Restores nothing until the node has had a whole tick to call set_moved().
+  void postpone() { idle_ticks_ = 2; }
   // Restores a limited number of salvaged rows.
   void tick();
   // WAL replay calls these too.
@@ -73,6 +80,7 @@ class Rebuild {
  private:
   std::string first_pending() const { return kept_name(state_.done) + '\0'; }
   void erase_restored();
+  bool has_moved(const std::string& name, const Dot& dot) const;
   std::optional<Cell> salvaged_expiry(const std::string& row) const;
   bool has_expired(const std::string& row, const Cell& salvaged) const;
   void restore(const std::string& row, const Cell& salvaged);
@@ -94,6 +102,8 @@ class Rebuild {
   LocalWriter& writer_;
   ExpirySealer& sealer_;
   RefillState state_;
+  std::map<std::string, VersionVector> moved_;
+  int idle_ticks_ = 0;
   bool has_salvage_ = false;
   bool has_rows_ = false;  // salvaged ones, including those that are restored
   mutable std::optional<Actor> has_history_as_;

@@ -204,6 +204,7 @@ class Replica {
   // See ap/replica/rebuild.h.
   bool filling() const { return rebuild_.filling(); }
   void end_filling() { rebuild_.end_filling(); }
+  Rebuild& rebuild() { return rebuild_; }
   bool keeps_back() const { return rebuild_.has_salvage(); }
   // A mode switch leaves out these members. Each reports its deletes from its tombstones, so it
   // must keep those that reach this replica after the cutover. This replica keeps its own too,
@@ -214,6 +215,7 @@ class Replica {
   const SyncBytes& sync_bytes() const { return journal_.sync_bytes(); }
   // The slices of served syncs that peers have acknowledged.
   std::uint64_t slices_delivered() const { return slices_delivered_; }
+  void set_list_keys_max(std::size_t keys) { options_.list_keys_max = keys; }
   void pause_pulls(bool paused) { client_.pause(paused); }
   Books& books() { return cells_.books(); }
   const Books& books() const { return cells_.books(); }
@@ -286,7 +288,7 @@ class Replica {
   void count_received(const Body& message);
   Journal::Summary summary() const;
 
-  const ReplicaOptions options_;
+  ReplicaOptions options_;
   Table& table_;
   Rng rng_{options_.seed};
   std::uint64_t ticks_ = 0, slices_delivered_ = 0;

@@ -12,7 +12,6 @@ namespace capstan::ap {
 // A claim must be covered durably, because the peers learn from heartbeats what was merged here.
 void Stability::add_claim(MemberId peer, const Claim& claim) {
   Claims& claims = claims_.at(peer);
-  if (!mutants::old_copy_write_seen) claimed_.join(claim.vector);
   if (mutants::gc_ack_only) {
     claims.settled = claim;
     return;
@@ -79,13 +78,10 @@ Micros Stability::complete_until() const {
   return time;
 }
 
-// A write is trimmed only after all that any member held at that time has arrived. An old copy can
-// add writes to an earlier incarnation later, and its claim announces them.
+// A write is trimmed only after all that any member held at that time has arrived.
 ExpiryContext Stability::context_of(const VersionVector& seen) const {
   if (mutants::earlier_incarnations_assumed) return ExpiryContext::of(seen, seen, seen);
-  VersionVector known = causal_.joined_vector();
-  known.join(claimed_);
-  return ExpiryContext::of(seen, known, trimmed_);
+  return ExpiryContext::of(seen, causal_.joined_vector(), trimmed_);
 }
 
 void Stability::collect(bool salvaging) {

@@ -76,7 +76,6 @@ class Stability {
   CausalState& causal_;
   CellStore& cells_;
   std::map<MemberId, Claims> claims_;
-  VersionVector claimed_;  // by any peer since this start
   VersionVector trimmed_;
   Stamp forgotten_;
 };

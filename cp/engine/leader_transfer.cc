@@ -5,6 +5,7 @@
 #include <utility>
 
 #include "core/util/trace.h"
+#include "cp/raft/mutants.h"
 
 namespace capstan::cp {
 
@@ -78,7 +79,7 @@ void LeaderTransfer::tick(bool degraded) {
     if (now < burst_ends_at_) return;
   }
   // A successor with the same fault would hand the leadership back at once.
-  if (degraded && burst_ends_at_ >= 0) {
+  if (degraded && burst_ends_at_ >= 0 && !Mutants::on(Mutant::kHandoverWithoutBackoff)) {
     has_handed_over_ = !ctx_.raft.is_leader();
     next_attempt_at_ = now + backoff_;
     backoff_ = std::min(2 * backoff_, kBackoffMax);

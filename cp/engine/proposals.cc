@@ -266,10 +266,10 @@ void Proposals::resend(bool all) {
   for (auto at = forwards_.begin(); at != forwards_.end();) {
     auto& [number, sent] = *at++;
     // Copies of a large message would congest a slow link, so its timeout doubles.
-    constexpr unsigned kDoublingsMax = 4;
+    const unsigned doublings_max = Mutants::on(Mutant::kForwardWithoutBackoff) ? 0 : 4;
     const Micros timeout = resend_timeout(sent.bytes);
     const bool is_late = ctx_.since(sent.sent_at) >= timeout << sent.timeouts;
-    if (is_late && timeout > kResendAfter && sent.timeouts < kDoublingsMax) ++sent.timeouts;
+    if (is_late && timeout > kResendAfter && sent.timeouts < doublings_max) ++sent.timeouts;
     if (!is_late && !all && !(has_repeated && sent.ordered)) continue;
     std::erase_if(sent.sequences, [this](std::uint64_t s) { return !writes_.contains(s); });
     // A write that was offered in another term may be in that term's log.

@@ -97,6 +97,8 @@ enum class Mutant {
   kForwardOvertakes = 134,           // a pipelined write runs before one that the link has dropped
   kOrphanTtlReturns = 135,           // a merged TTL is set again after PERSIST and a compaction
   kLateHelloReplacesDisk = 136,      // a Hello of a lost disk takes the vote from its successor
+  kHandoverWithoutBackoff = 137,     // degraded members pass the leadership on without a pause
+  kForwardWithoutBackoff = 138,      // a large Forward is repeated at a constant interval
 };
 
 struct Mutants {

@@ -195,7 +195,7 @@ std::optional<PeerRefusal> mismatch(const Hello& ours, const Hello& theirs) {
         kMemberList, them + " was started with " + members_text(theirs.members.size()) + ", " + us +
                          " with " + std::to_string(ours.members.size()) + std::string(kSameList)};
   }
-  if (lists_hold && theirs.members != ours.members) {
+  if (lists_hold && !std::ranges::is_permutation(theirs.members, ours.members)) {
     return PeerRefusal{kMemberList, them + " was started with " +
                                         first_missing(theirs.members, ours.members) + ", " + us +
                                         " with " + first_missing(ours.members, theirs.members) +

@@ -251,7 +251,8 @@ Answer AccessGate::with_local_login(std::string user, Answer answer) {
         reply.reason == Reason::kTimeout || reply.reason == Reason::kRecovering;
     if (!unavailable || !known_ ||
         std::ranges::count(groups_.rules().all(), Mode::kAp, &KeyspaceRule::mode) == 0) {
-      if (unavailable) reply.detail += " A login needs a quorum, also before a serializable read.";
+      if (unavailable)
+        reply.detail += " A login needs a quorum, so only logged-in clients can read.";
       return answer(std::move(reply));
     }
     Reply local;

@@ -32,6 +32,7 @@ std::optional<std::string> collect_rows(const cp::Keyspaces& keyspaces, const Ke
 }
 
 void MisroutedWrites::advance(Micros monotonic) {
+  if (own_.keeps_back()) own_.set_moved_writes(moved_writes());
   const bool has_inner = std::ranges::any_of(log_.keyspaces().rules().all(),
                                              [this](const auto& rule) { return is_inner(rule); });
   if (mutants::misrouted_hidden || !has_inner || own_.busy()) return;
@@ -96,6 +97,15 @@ bool MisroutedWrites::settle(const Batch& batch, bool deletes) {
   own_.evict_rows(batch.rows, report ? cutover_vector(*report) : VersionVector(),
                   has_orphans ? reported_vector(log_.keyspaces()) : VersionVector(), deletes);
   return true;
+}
+
+std::map<std::string, VersionVector> MisroutedWrites::moved_writes() const {
+  std::map<std::string, VersionVector> moved;
+  for (const KeyspaceRule& rule : log_.keyspaces().rules().all()) {
+    if (!is_inner(rule) || rule.within) continue;
+    if (const auto report = first_migration(rule)) moved[rule.prefix] = cutover_vector(*report);
+  }
+  return moved;
 }
 
 // The oldest inner keyspace around the rows is the one that took them from this store. Its first

@@ -22,6 +22,7 @@
 
 #include <cstddef>
 #include <cstdint>
+#include <map>
 #include <optional>
 #include <string>
 #include <utility>
@@ -65,6 +66,7 @@ class MisroutedWrites {
   bool pass_is_due(Micros now);
   void scan(Pass& pass, Micros now);
   bool settle(const Batch& batch, bool deletes);
+  std::map<std::string, VersionVector> moved_writes() const;
   std::optional<KeyspaceRule> first_migration(const KeyspaceRule& rule) const;
 
   cp::Engine& log_;

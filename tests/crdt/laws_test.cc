@@ -204,6 +204,13 @@ TEST_CASE("expiry context: it covers the same writes as its version vector") {
         REQUIRE(both.covers(dot) == (a.covers(dot) && b.covers(dot)));
       }
     }
+    const ExpiryContext exact = ExpiryContext::exact(a), expanded = of_a.expanded(a, a);
+    for (int sample = 0; sample < 10; ++sample) {  // also writes that nobody knew
+      const Dot dot{{{1 + rng.below(2)}, static_cast<Incarnation>(1 + rng.below(4))}, {1 + rng.below(4)}};
+      REQUIRE(exact.covers(dot) == a.covers(dot));
+      REQUIRE(expanded.covers(dot) == a.covers(dot));
+    }
+    CHECK((of_a.expanded(a, {}) == of_a));
     CHECK(ExpiryContext::of(written, written, written).entries().entries().size() <= 2);
   }
   CHECK(shortened > 1000);

@@ -204,4 +204,22 @@ def a_secure_cluster_keeps_its_data(mode, procedure):
             assert "refused" in network[5].capstan("get k", host, check=False)
 
 
+@case(MODES, sample=lambda mode: mode == "cp")
+def status_names_a_directory_from_before_the_recovery(mode):
+    with Network(mode) as network:
+        network.enable_tls()
+        n1, n2, n3 = network.found(by_name=True)
+        wait_until(lambda: n1.capstan("put k v"))
+        network.enable_auth(n1, n2, n3)
+        n2.stop()
+        n2.sh(f"mv {DATA} old")
+        network.wait_healthy(*recover_from_one_directory(network, n1, n2, n3))
+        n2.wipe()
+        n2.sh(f"mv old {DATA}")
+        n2.start(join="n1=n1,n2=n2,n3=n3")
+        status = "status --user=root:sesame"
+        wait_for_text(lambda: " ".join(n1.capstan(status, check=False).split()),
+                      "n2 answers at .* with another member ID. Its data directory belongs")
+
+
 main(jobs=2)

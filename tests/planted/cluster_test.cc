@@ -355,6 +355,11 @@ TEST_CASE("cluster mutants: users that could not be saved are fetched again") {
                          [] { return unsaved_users_are_fetched_again(Mode::kAp); });
 }
 
+TEST_CASE("cluster mutants: a salvage omits the writes that have moved to a keyspace") {
+  check_scenario_catches(ap::mutants::moved_write_salvaged,
+                         [] { return moved_rows_are_salvaged(Mode::kCp); });
+}
+
 TEST_CASE("cluster mutants: a late Hello replaces no disk") {
   check_scenario_catches(cp::Mutant::kLateHelloReplacesDisk, hello_of_lost_disk_is_late);
 }

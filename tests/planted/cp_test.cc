@@ -4,6 +4,7 @@
 #include <functional>
 
 #include "cp/raft/mutants.h"
+#include "tests/cp/engine/backoff_scenarios.h"
 #include "tests/cp/engine/cp_cluster.cc"  // NOLINT(bugprone-suspicious-include): it is no library
 #include "tests/cp/engine/distant_member.h"
 #include "tests/cp/engine/expired_reads.h"
@@ -28,6 +29,11 @@ void check_caught(cp::Mutant mutant, const std::function<bool()>& scenario) {
   cp::Mutants::set(static_cast<int>(mutant));
   CHECK(!scenario());
   cp::Mutants::set(0);
+}
+
+TEST_CASE("mutants: retries without backoff are caught") {
+  check_caught(cp::Mutant::kHandoverWithoutBackoff, handovers_back_off);
+  check_caught(cp::Mutant::kForwardWithoutBackoff, large_forward_backs_off);
 }
 
 TEST_CASE("mutants: a restored majority that does not wait is caught") {

@@ -67,6 +67,33 @@ inline std::string all_backends_are_corrupted() {
   return world.cluster.world.oracle() == "no false alarm" ? "" : "no node raises the alarm";
 }
 
+// Every backend is corrupted before the rows that a new keyspace has taken are deleted from it.
+inline std::string moved_rows_are_salvaged(Mode mode) {
+  QuietCluster world(Mode::kAp);
+  using enum KeyspaceRequest::Action;
+  REQUIRE(world.insist(0, QuietCluster::change(kCreate, "first/", Mode::kCp)));
+  world.cluster.wait(3 * kSecond);
+  for (const std::string prefix : {"moved/", "stays/"}) {
+    REQUIRE(world.insist(0, redis_command({"set", prefix + "string", "v", "ex", "1000"})));
+    REQUIRE(world.insist(1, redis_command({"hset", prefix + "hash", "field", "v"})));
+    REQUIRE(world.insist(2, redis_command({"incrby", prefix + "counter", "5"})));
+  }
+  REQUIRE(world.insist(0, QuietCluster::change(kCreate, "moved/", mode)));
+  for (int node = 0; node < 3; ++node) REQUIRE(world.reaches_mode(node, "moved/", mode));
+  for (const auto& node : world.cluster.nodes) node->crash(false);
+  for (const auto& node : world.cluster.nodes) {
+    REQUIRE(node->damage_base(0));
+    node->start();
+  }
+  world.cluster.wait(10 * kSecond);
+  REQUIRE(world.cluster.world.oracle() == "");
+  for (const char* key : {"moved/string", "moved/counter", "stays/string", "stays/counter"}) {
+    REQUIRE(world.has_key(0, key));
+  }
+  const std::optional<Reply> log = world.insist(0, ConflictsRequest{});
+  return log && std::get<ConflictsResult>(log->body).total == 0 ? "" : "a moved key is a conflict";
+}
+
 inline std::string cluster_version_is_stored_late() {
   node::VersionRecorder recorder;
   Identity stored;
@@ -144,6 +171,9 @@ inline std::string unsaved_users_are_fetched_again(Mode mode) {
   world.cluster.wait(kSecond);
   SimNode& full = world.cluster.node(second);
   full.disk()->stall(world.cluster.world.now() + 3 * kSecond);
+  // The sync of this write stalls, so no later record reaches the WAL file.
+  REQUIRE(world.insist(first, PutRequest{.key = "k", .value = "v"}));
+  world.cluster.wait(50 * kMillisecond);
   full.set_disk_hook([](const test::FaultFs::Call& call) -> std::optional<Error> {
     if (call.op != kWrite || !call.path.contains(node::kAccessFile)) return {};
     return Error{ErrorCode::kNoSpace, "write: No space left on device (injected)"};

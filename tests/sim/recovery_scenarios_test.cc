@@ -13,6 +13,11 @@ TEST_CASE("recovery: the corruption of every backend raises the alarm") {
   CHECK(all_backends_are_corrupted() == "");
 }
 
+TEST_CASE("recovery: a salvage omits the writes that have moved to a keyspace") {
+  CHECK(moved_rows_are_salvaged(Mode::kCp) == "");
+  CHECK(moved_rows_are_salvaged(Mode::kAp) == "");
+}
+
 TEST_CASE("recovery: a node stores the cluster version when its disk has room again") {
   CHECK(cluster_version_is_stored_late() == "");
 }

@@ -136,10 +136,7 @@ node::StartAnswer SimNode::ask_cluster(const node::StartQuestion& question,
 void SimNode::tune_engine(EngineConfig& config) const {
   config.checkpoint_table_bytes = options_.checkpoint_bytes;
   config.checkpoint_interval = options_.checkpoint_interval;
-  // Listing one key per tick takes over ten seconds once the data has grown. Like a fault, that
-  // slowdown ends, here with the disks that are replaced long after the heal.
-  const bool is_slowed = !options_.replace || world_.now() < options_.chaos + 10 * kSecond;
-  if (is_slowed) config.sync_list_keys = options_.sync_list_keys;
+  config.sync_list_keys = options_.sync_list_keys;
   config.sync_deleted_keys = options_.sync_deleted_keys;
   config.sync_slice_bytes = options_.sync_slice_bytes;
   config.watch_all_max = options_.watch_all_max;
@@ -547,6 +544,7 @@ void SimNode::turn() {
   in_turn_ = true;
   machine()->begin_turn(clock(self().wall_offset));
   shorten_ap_slices();
+  end_slow_listings();
   if (options_.cold_rows) run_page_cache();
   if (has_ap_job(*machine())) counters_.add(idle() ? "AP job resumed" : "input during an AP job");
   take_inbox(options_.turn_max);
@@ -574,6 +572,15 @@ void SimNode::shorten_ap_slices() {
   if (xxh3("short slices", world_.seed()) % 4 != 0) return;
   for (const node::ReplicationGroup& group : machine()->groups().all()) {
     if (ap::Engine* engine = group.ap()) engine->set_first_slice(1 + world_.rng.nodes.below(24));
+  }
+}
+
+// Listing one key per tick takes over ten seconds once the data has grown. Like a fault, that
+// slowdown ends, here for the disks that are replaced long after the heal.
+void SimNode::end_slow_listings() {
+  if (!options_.replace || world_.now() < options_.chaos + 10 * kSecond) return;
+  for (const node::ReplicationGroup& group : machine()->groups().all()) {
+    if (ap::Engine* engine = group.ap()) engine->set_sync_list_keys(kSyncListKeys);
   }
 }
 

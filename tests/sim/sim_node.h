@@ -163,6 +163,7 @@ class SimNode final : public Node {
   void turn() override;
   void check_enforced_rules();
   void shorten_ap_slices();
+  void end_slow_listings();
   void run_page_cache();
   void die_of(const Error& error);
   void tear_down();

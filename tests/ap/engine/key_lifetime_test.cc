@@ -101,24 +101,6 @@ TEST_CASE("ap keys: a write waits for the removal of a large key, in order with 
   }
 }
 
-TEST_CASE("ap keys: a backlog of expired keys shrinks in step with the writes") {
-  for (const std::uint64_t writes : {0U, 10U, 300U}) {
-    CAPTURE(writes);
-    EngineWorld world(1);
-    for (int i = 0; i < 3000; ++i) redis(world, 0, "set old" + std::to_string(i) + " v px 100");
-    for (int tick = 0; tick < kSecondTicks && world.status(0).keys == 3000; ++tick) world.run(1);
-    for (int tick = 0, added = 0; tick < 5; ++tick) {
-      const std::uint64_t before = world.status(0).keys;
-      for (std::uint64_t i = 0; i < writes; ++i) {
-        redis(world, 0, "set new" + std::to_string(added++) + " v px 60000");
-      }
-      world.run(1);
-      CHECK(world.status(0).keys < before);
-      CHECK(world.status(0).keys + 2 * Reclaimer::kExpiriesMin >= before);
-    }
-  }
-}
-
 TEST_CASE("ap keys: each iteration removes a bounded number of rows and tombstones") {
   constexpr int kMembers = 12 * Reclaimer::kRowsPerIteration;
   EngineWorld world(2);

@@ -6,6 +6,7 @@
 #include <string>
 #include <utility>
 
+#include "ap/engine/reclaimer.h"
 #include "ap/replica/cell.h"
 #include "datatypes/expiry.h"
 #include "tests/ap/engine/redis_text.h"
@@ -136,6 +137,23 @@ inline std::string cache_runs_while_member_is_away() {
   world.run(10 * kSecondTicks);
   for (std::size_t node = 0; node < 3; ++node) {
     if (stored_cell_bytes(world, node) > 0) return "marks or tombstones stay";
+  }
+  return "";
+}
+
+// Clients add `writes` keys in each tick, while a backlog of expired keys is removed.
+inline std::string backlog_shrinks_beside(int writes) {
+  EngineWorld world(1);
+  for (int i = 0; i < 3000; ++i) redis(world, 0, "set old" + std::to_string(i) + " v px 100");
+  for (int tick = 0; tick < kSecondTicks && world.status(0).keys == 3000; ++tick) world.run(1);
+  for (int tick = 0, added = 0; tick < 5; ++tick) {
+    const std::uint64_t before = world.status(0).keys;
+    for (int i = 0; i < writes; ++i) {
+      redis(world, 0, "set new" + std::to_string(added++) + " v px 60000");
+    }
+    world.run(1);
+    if (world.status(0).keys >= before) return "expiry falls behind the writes";
+    if (world.status(0).keys + 2 * Reclaimer::kExpiriesMin < before) return "expiry is not paced";
   }
   return "";
 }
@@ -385,6 +403,8 @@ struct OldCopyRun {
   std::string peers_before = {}, copy_before = {}, peers_after = {}, copy_after = {};
   int ticks_until_heal = 10 * kSecondTicks;  // the peers have then freed the expired values
   bool restarts = false;                     // the copy, above the later start
+  // If this is set, the peers are partitioned too until `ticks_until_heal` begins. Node 1 runs it.
+  std::string second_peer = {};
 
   // Returns the final state.
   std::string result(bool is_below_later_start) const {
@@ -406,13 +426,18 @@ struct OldCopyRun {
     world.run(4 * kSecondTicks);
     world.crash(2);
     world.restore(2, old_copy);
-    world.cut({{0, 1}, {2}});
+    second_peer.empty() ? world.cut({{0, 1}, {2}}) : world.cut({{0}, {1}, {2}});
     start_above(is_below_later_start ? 0 : 2 * kJump);
     run(0, peers_before);
     run(2, copy_before);
     world.run(kSecondTicks + 2);
     run(0, peers_after);
     run(2, copy_after);
+    if (!second_peer.empty()) {
+      run(1, second_peer);
+      world.heal();
+      world.cut({{0, 1}, {2}});
+    }
     world.run(ticks_until_heal);
     if (restarts) {
       world.crash(2);
@@ -449,6 +474,26 @@ inline std::string old_copy_meets_large_delete() {
                        .ticks_until_heal = 0};
   const std::string got = run.result(true);
   return got == "a node reads new 1; nil; nil" ? "" : got;
+}
+
+// The peers set a TTL that the old copy does not know. It returns while they seal or expire the
+// key.
+inline std::string old_copy_meets_seal() {
+  for (const int fields : {1, 10'000}) {
+    std::string fill = "hset h";
+    for (int field = 0; field < fields; ++field) fill += " f" + std::to_string(field) + " v";
+    for (const std::string second_peer : {"", "hset h other 1"}) {
+      for (const int ticks : {0, 3, 10, 30}) {
+        const OldCopyRun run{.peers_before = fill + "; pexpire h 1010; pexpire n 1010",
+                             .copy_after = "hset h new 1; incr n",
+                             .ticks_until_heal = ticks,
+                             .second_peer = second_peer};
+        const std::string got = run.result(true), other = second_peer.empty() ? "" : " other 1";
+        if (got != "a node reads new 1" + other + "; 1; nil") return got.substr(0, 100);
+      }
+    }
+  }
+  return "";
 }
 
 // Node 2 removes the TTL, and then pulls a field that has expired on its peers but is still stored.

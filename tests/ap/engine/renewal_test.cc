@@ -238,6 +238,7 @@ TEST_CASE("ap renewal: directed scenarios") {
   CHECK(old_copy_renews_in_lower_incarnation() == "");
   CHECK(old_copy_writes_in_lower_incarnation() == "");
   CHECK(old_copy_meets_large_delete() == "");
+  CHECK(old_copy_meets_seal() == "");
   CHECK(removal_of_ttl_meets_expired_field() == "");
   CHECK(write_follows_awaited_renewal() == "");
   CHECK(two_new_windows_meet() == "");
@@ -538,6 +539,10 @@ TEST_CASE("ap renewal: an old copy loses nothing by taking a lower incarnation")
     }
     if (!keeps_more) CHECK(lower == higher);
   }
+}
+
+TEST_CASE("ap renewal: a backlog of expired keys shrinks in step with the writes") {
+  for (const int writes : {0, 10, 300}) CHECK(backlog_shrinks_beside(writes) == "");
 }
 
 TEST_CASE("ap renewal: cluster version 3 writes no marks") {

@@ -14,6 +14,7 @@
 
 #include "core/storage/base.h"
 #include "core/util/check.h"
+#include "tests/support/skip.h"
 #include "tests/support/temp_dir.h"
 
 namespace capstan {
@@ -45,6 +46,7 @@ bool commit_fails_with(Base& base, ErrorCode code) {
 }
 
 TEST_CASE("lmdb errors: a writeback error fails the commit") {
+  if (::prctl(PR_GET_SECCOMP) < 0) return test::skip("seccomp is unavailable, as under qemu-user");
   CHECK(holds_in_child([](Base& base) {
     // Linux reports a writeback error once, so sync_file_range would hide it from fdatasync.
     intercept_system_call(SYS_sync_file_range, SECCOMP_RET_KILL_PROCESS);

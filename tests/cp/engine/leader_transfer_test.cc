@@ -2,11 +2,7 @@
 
 #include <doctest/doctest.h>
 
-#include <algorithm>
-#include <memory>
-#include <variant>
-#include <vector>
-
+#include "tests/cp/engine/backoff_scenarios.h"
 #include "tests/cp/engine/rig.h"
 
 namespace capstan::cp {
@@ -25,26 +21,8 @@ TEST_CASE_FIXTURE(test::LeaderRig,
   CHECK(replies.at(0).outcome == Outcome::kUnknown);
 }
 
-TEST_CASE_FIXTURE(test::LeaderRig, "leader transfer: it backs off if the leadership returns") {
-  LeaderTransfer transfer(ctx, members);
-  const auto hands_over = [&] {
-    std::destroy_at(&raft);
-    new (&raft) Raft(test::established_leader({.term = 2, .named = true}));
-    transfer.tick(true);
-    const bool has_told = std::ranges::any_of(raft.take_ready().send_now, [](const auto& out) {
-      return std::holds_alternative<TimeoutNow>(out.message.body);
-    });
-    if (has_told) follow(3);
-    transfer.tick(true);
-    return has_told;
-  };
-  std::vector<int> seconds;
-  for (int second = 0; second < 30; ++second, pass(kSecond)) {
-    if (hands_over()) seconds.push_back(second);
-  }
-  CHECK(seconds == std::vector{0, 4, 12, 28});
-  transfer.tick(false);
-  CHECK(hands_over());  // for a new fault
+TEST_CASE("leader transfer: it backs off if the leadership returns") {
+  CHECK(test::handovers_back_off());
 }
 
 }  // namespace

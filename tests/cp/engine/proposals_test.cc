@@ -2,6 +2,7 @@
 
 #include <doctest/doctest.h>
 
+#include "tests/cp/engine/backoff_scenarios.h"
 #include "tests/cp/engine/rig.h"
 
 namespace capstan::cp {
@@ -31,29 +32,8 @@ TEST_CASE_FIXTURE(test::FollowerRig, "proposals: a write is offered again only o
   CHECK(replies.at(1).outcome == Outcome::kFailed);   // still queued
 }
 
-TEST_CASE_FIXTURE(test::FollowerRig,
-                  "proposals: a large Forward is repeated later than a small one") {
-  LeaseClock leases(ctx);
-  Reconfiguration reconfiguration(ctx, members, quorum);
-  Proposals proposals(ctx, quorum, leases, reconfiguration);
-  for (const std::size_t bytes : {std::size_t{1}, kRequestBytesMax - 100}) {
-    Request put = test::request_of(PutRequest{"k", std::string(bytes, 'v')});
-    REQUIRE(!proposals.add(put, {}, {}, client()));
-  }
-  follow(2);
-  proposals.forward(false);
-  REQUIRE(take<Forward>().size() == 2);
-  for (const std::size_t repeated : {1U, 2U}) {
-    pass(kResendAfter);
-    proposals.resend(false);
-    CHECK(take<Forward>().size() == repeated);
-  }
-  // The large one is repeated after 4, 8 and 16 more intervals.
-  for (int interval = 1; interval <= 28; ++interval) {
-    pass(kResendAfter);
-    proposals.resend(false);
-    CHECK(take<Forward>().size() == (interval == 4 || interval == 12 || interval == 28 ? 2 : 1));
-  }
+TEST_CASE("proposals: a large Forward is repeated later than a small one") {
+  CHECK(test::large_forward_backs_off());
 }
 
 }  // namespace

@@ -108,6 +108,10 @@ TEST_CASE("hello: what does not fit is one sentence with both nodes, both facts 
           h.witness = "n2";
           h.formed = true;
         }) == "fits");
+  CHECK(said([](Hello& h) {
+          h.cluster = ClusterId{6};
+          std::swap(h.members[0], h.members[1]);
+        }).contains("is not in the same cluster"));
   CHECK(said([](Hello& h) { h.token_hash = 9; }).contains("different cluster tokens"));
   CHECK(said([](Hello& h) { h.cluster = ClusterId{6}; }).contains("is not in the same cluster"));
   CHECK(said([](Hello& h) { h.to = MemberId{3}; }) ==
