@@ -5,6 +5,7 @@
 #include <utility>
 
 #include "datatypes/batch_read.h"
+#include "datatypes/element.h"
 #include "datatypes/expiry.h"
 
 namespace capstan {
@@ -31,17 +32,24 @@ class MeteredStore final : public DataStore {
   std::optional<std::string> get(const std::string& name) const override {
     std::optional<std::string> value = store_.get(name);
     const std::size_t size = value ? value->size() : 0;
-    require(budget_.read(lookup_cost(name, value.has_value()) + size) && budget_.hold(size));
+    require(budget_.read(lookup_cost(name.size(), value.has_value()) + size) && budget_.hold(size));
     return value;
   }
   bool has(const std::string& name) const override {
     const bool found = store_.has(name);
-    charge_work(lookup_cost(name, found));
+    charge_work(lookup_cost(name.size(), found));
     return found;
+  }
+  bool lacks_generation(const std::string& key) const override {
+    static const std::size_t frame_bytes = generation_name("").size();
+    // A zero byte is escaped in the name of the row.
+    if (key.contains('\0') || !store_.lacks_generation(key)) return false;
+    charge_work(lookup_cost(frame_bytes + key.size(), false));
+    return true;
   }
   std::optional<std::int64_t> moment(const std::string& key) const override {
     const std::optional<std::int64_t> found = store_.moment(key);
-    charge_work(lookup_cost(key, found.has_value()));
+    charge_work(lookup_cost(key.size(), found.has_value()));
     return found;
   }
   const Table& table() const override {
@@ -150,9 +158,9 @@ class MeteredStore final : public DataStore {
     return budget_.read(kElementCost + bytes) && budget_.hold(kElementCost + bytes - prefix);
   }
   // A command looks for several absent rows of each key. An ordinary name adds little to that work.
-  std::size_t lookup_cost(ByteView name, bool found) const {
-    if (found || !budget_.limits().version_4) return kLookupCost + name.size();
-    return kElementCost + name.size() - std::min(name.size(), kFreePrefixBytes);
+  std::size_t lookup_cost(std::size_t name_bytes, bool found) const {
+    if (found || !budget_.limits().version_4) return kLookupCost + name_bytes;
+    return kElementCost + name_bytes - std::min(name_bytes, kFreePrefixBytes);
   }
   void charge_put(ByteView name, std::size_t value) {
     require(budget_.check_row(name, value) && budget_.write(name.size() + value));

@@ -537,6 +537,10 @@ static_assert(std::ranges::is_sorted(kCommands, {}, &DataCommand::name));
 
 }  // namespace
 
+bool EngineStore::lacks_generation(const std::string& /*key*/) const {
+  return !may_have_generations(table());
+}
+
 void EngineStore::scan_index(Space space, ByteView from, ByteView to, bool backwards,
                              const Visitor& visit) const {
   if (backwards) {
@@ -621,12 +625,16 @@ DataResult run_data(DataStore& store, const DataRequest& request) {
   if (command->run == end) return end(store, request.args);
   const bool writes = command->kind != DataCommand::Kind::kReads;
   const bool clears = writes && !store.context().legacy_rules();
+  // No command leaves a new TTL on an empty key. Older log entries are charged for that check.
+  bool may_have_ttl = clears && !(store.context().decides() && store.context().version_4());
   std::optional<Args> visible;
   if (store.context().expires()) {
     command->each_key(request.args, [&](const std::string& key) {
-      if (!has_ended(store, key)) {
+      const auto deadline = store.context().expires() ? store.moment(key) : std::nullopt;
+      may_have_ttl = may_have_ttl || deadline;
+      if (!deadline || *deadline >= kNever || *deadline > store.context().now()) {
         // Release 0.1.0 and concurrent AP removals can leave the TTL of an empty collection.
-        if (clears && command->adds()) clear_metadata_if_empty(store, key);
+        if (clears && command->adds()) clear_metadata_if_empty(store, key, may_have_ttl);
       } else if (writes) {
         end_key(store, key);
       } else {
@@ -638,8 +646,9 @@ DataResult run_data(DataStore& store, const DataRequest& request) {
   }
   DataResult result = command->run(store, visible ? *visible : request.args);
   if (clears && command->kind != DataCommand::Kind::kAdds) {
-    command->each_key(request.args,
-                      [&](const std::string& key) { clear_metadata_if_empty(store, key); });
+    command->each_key(request.args, [&](const std::string& key) {
+      clear_metadata_if_empty(store, key, may_have_ttl);
+    });
   }
   return result;
 }

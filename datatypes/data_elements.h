@@ -91,6 +91,7 @@ class EventScope {
 };
 
 inline std::uint64_t generation_of(const DataStore& store, const std::string& key) {
+  if (store.lacks_generation(key)) return 0;
   const std::optional<std::string> text = store.get(generation_name(key));
   return text ? static_cast<std::uint64_t>(integer(*text).value_or(0)) : 0;
 }

@@ -84,6 +84,9 @@ class DataStore {
   virtual std::optional<std::string> get(const std::string& name) const = 0;
   // Unlike get(), this does not count the value against the request's budget.
   virtual bool has(const std::string& name) const = 0;
+  // True if the key is known to have no generation row. That is charged like a lookup of the row,
+  // and false is free, because members build the type index at different times.
+  virtual bool lacks_generation(const std::string& key) const = 0;
   // Whether the row is a sum of integer increments. Only a merge takes it beyond 64 bits.
   virtual bool is_integer_counter(const std::string& name) const = 0;
   // The expiry time of a key, in ms.
@@ -136,6 +139,7 @@ class EngineStore : public DataStore, public DataContext {
   const DataContext& context() const final { return *this; }
 
   bool has(const std::string& name) const override { return get(name).has_value(); }
+  bool lacks_generation(const std::string& key) const override;
   bool is_integer_counter(const std::string& /*name*/) const override { return false; }
   void scan_index(Space space, ByteView from, ByteView to, bool backwards,
                   const Visitor& visit) const override;

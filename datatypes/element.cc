@@ -155,16 +155,10 @@ bool has_order(ByteView element) {
   return type == DataType::kSortedSet || type == DataType::kExpiry;
 }
 
-void element_changed(Table& table, ByteView element, const std::optional<std::string>& was,
-                     const std::optional<std::string>& is, Revision revision) {
-  IndexBatch batch;
-  element_changed(table, batch, element, was, is, revision);
-  batch.flush(table);
-}
-
-void element_changed(Table& table, IndexBatch& batch, ByteView element,
-                     const std::optional<std::string>& was, const std::optional<std::string>& is,
-                     Revision revision) {
+// Returns the element's collection.
+static ByteView update_tallies(Table& table, ByteView element,
+                               const std::optional<std::string>& was,
+                               const std::optional<std::string>& is, Revision revision) {
   const std::size_t size = prefix_size(element);
   const ByteView collection = element.substr(0, size);
   const bool is_expiry_row = collection.back() == static_cast<char>(DataType::kExpiry);
@@ -191,7 +185,20 @@ void element_changed(Table& table, IndexBatch& batch, ByteView element,
   } else if (is && revision.value != 0) {
     change(table, collection, 0, revision);
   }
-  batch.add(table, collection, element.substr(size), was, is);
+  return collection;
+}
+
+void element_changed(Table& table, ByteView element, const std::optional<std::string>& was,
+                     const std::optional<std::string>& is, Revision revision) {
+  const ByteView collection = update_tallies(table, element, was, is, revision);
+  IndexBatch::write_one(table, collection, element.substr(collection.size()), was, is);
+}
+
+void element_changed(Table& table, IndexBatch& batch, ByteView element,
+                     const std::optional<std::string>& was, const std::optional<std::string>& is,
+                     Revision revision) {
+  const ByteView collection = update_tallies(table, element, was, is, revision);
+  batch.add(table, collection, element.substr(collection.size()), was, is);
 }
 
 std::string score_text(double score) {
@@ -246,6 +253,9 @@ Revision revision_of(const Table& table, ByteView collection) {
   return {in.done() ? 0 : in.varint()};
 }
 
-std::uint64_t collections(const Table& table) { return read(table, kCollections); }
+std::uint64_t collections(const Table& table) {
+  const std::optional<std::string>& row = table.total(kCollections[0]);
+  return row ? Reader(*row).varint() : 0;
+}
 
 }  // namespace capstan

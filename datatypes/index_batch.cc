@@ -45,6 +45,19 @@ void IndexBatch::flush(Table& table) {
   names_.clear();
 }
 
+void IndexBatch::write_one(Table& table, ByteView collection, ByteView element,
+                           const std::optional<std::string>& was,
+                           const std::optional<std::string>& is) {
+  if (has_order(collection)) {
+    IndexBatch batch;
+    batch.add(table, collection, element, was, is);
+    batch.flush(table);
+  } else if (was.has_value() != is.has_value()) {
+    const CountedTree::Edit edit{element, is.has_value()};
+    update_rank_index(table, collection, {&edit, 1});
+  }
+}
+
 // The changes of one key alternate between insertion and erasure, so each pair cancels out.
 void IndexBatch::net_edits() {
   const auto key_of = [this](const Entry& entry) {

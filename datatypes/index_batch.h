@@ -25,6 +25,10 @@ class IndexBatch {
   void add(Table& table, ByteView collection, ByteView element,
            const std::optional<std::string>& was, const std::optional<std::string>& is);
   void flush(Table& table);
+  // Has the effect of add() and flush() on an empty batch.
+  static void write_one(Table& table, ByteView collection, ByteView element,
+                        const std::optional<std::string>& was,
+                        const std::optional<std::string>& is);
 
  private:
   // One name in names_: the collection, then a sort key.

@@ -23,10 +23,15 @@ bool retires_to_save_writes(const DataStore& store, std::size_t rows) {
          written_by_request(store) > kInlineBytesMax;
 }
 
+bool has_generation(const DataStore& store, const std::string& key) {
+  return changes_generations(store) && !store.lacks_generation(key) &&
+         store.has(generation_name(key));
+}
+
 // Generation 0 can be used again only when no row of any generation is left.
 void release_generation(DataStore& store, const std::string& key) {
+  if (!has_generation(store, key) || has_collection(store, key)) return;
   const std::string row = generation_name(key);
-  if (!changes_generations(store) || !store.has(row) || has_collection(store, key)) return;
   const std::string prefix = row.substr(0, row.size() - 1);
   bool has_retired = false;
   store.scan_index(Space::kTally, prefix, end_of_collection(prefix), false,
@@ -98,9 +103,9 @@ bool remove_key(DataStore& store, const std::string& key, RemovalCause cause) {
   return remove_key(store, key, cause, allowance);
 }
 
-void clear_metadata_if_empty(DataStore& store, const std::string& key) {
-  const bool has_expiry = store.context().expires() && store.has(expiry_name(key));
-  if (!has_expiry && !(changes_generations(store) && store.has(generation_name(key)))) return;
+void clear_metadata_if_empty(DataStore& store, const std::string& key, bool may_have_ttl) {
+  const bool has_expiry = may_have_ttl && store.context().expires() && store.has(expiry_name(key));
+  if (!has_expiry && !has_generation(store, key)) return;
   if (store.has(key) || has_collection(store, key)) return;
   if (has_expiry) store.erase(expiry_name(key));
   release_generation(store, key);

@@ -30,7 +30,7 @@ bool remove_key(DataStore& store, const std::string& key,
                 RemovalCause cause = RemovalCause::kCommand);
 
 // Erases the expiry time and the generation of a key that no longer has any contents.
-void clear_metadata_if_empty(DataStore& store, const std::string& key);
+void clear_metadata_if_empty(DataStore& store, const std::string& key, bool may_have_ttl);
 
 // Erases up to `allowance` rows of a retired collection, and counts them down.
 void reclaim(DataStore& store, const std::string& collection, std::size_t& allowance);

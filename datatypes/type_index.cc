@@ -1,19 +1,37 @@
 #include "datatypes/type_index.h"
-#include "core/util/concat.h"
 
 #include <algorithm>
 #include <cstddef>
 #include <utility>
 #include <vector>
 
+#include "core/util/coding.h"
+#include "core/util/concat.h"
+
 namespace capstan {
 namespace {
 
-constexpr ByteView kTypeIndexProgress = "u";
+constexpr ByteView kTypeIndexProgress = "u", kGenerationCount = "g";
+
+bool is_complete(const Table& table) {
+  const std::optional<std::string>& next = table.total(kTypeIndexProgress[0]);
+  return next && next->empty();
+}
+
+std::optional<std::uint64_t> generation_count(const Table& table) {
+  const std::optional<std::string>& row = table.total(kGenerationCount[0]);
+  return row ? std::optional(Reader(*row).varint()) : std::nullopt;
+}
+
+void set_generation_count(Table& table, std::uint64_t count) {
+  std::string row;
+  put_varint(row, count);
+  table.put(Space::kTally, kGenerationCount, row);
+}
 
 // Returns nullopt if every type must be looked up. A store without collections builds no index.
 std::optional<std::string> types_of_key(const Table& table, ByteView collection) {
-  if (table.get(Space::kTally, kTypeIndexProgress) == "") {
+  if (is_complete(table)) {
     return table.get(Space::kTally, type_index_row(collection)).value_or("");
   }
   if (collections(table) == 0 && is_client_collection(collection)) return "";
@@ -23,7 +41,11 @@ std::optional<std::string> types_of_key(const Table& table, ByteView collection)
 }  // namespace
 
 bool has_version_4_indexes(const Table& table) {
-  return table.get(Space::kTally, kTypeIndexProgress).has_value();
+  return table.total(kTypeIndexProgress[0]).has_value();
+}
+
+bool may_have_generations(const Table& table) {
+  return !is_complete(table) || generation_count(table) != 0U;
 }
 
 std::string type_index_row(ByteView collection) {
@@ -48,7 +70,10 @@ bool build_type_index(Table& table) {
                return true;
              });
   // The step can be suspended, so the index is declared complete only after its rows.
-  if (!from) table.put(Space::kTally, kTypeIndexProgress, kElementArea);
+  if (!from) {
+    set_generation_count(table, 0);
+    table.put(Space::kTally, kTypeIndexProgress, kElementArea);
+  }
   for (const std::string& collection : found) update_type_index(table, collection, true);
   table.put(Space::kTally, kTypeIndexProgress, next);
   return true;
@@ -57,10 +82,15 @@ bool build_type_index(Table& table) {
 void update_type_index(Table& table, ByteView collection, bool exists) {
   const char type = collection.back();
   const bool is_data = std::ranges::count(kDataTypes, static_cast<DataType>(type)) > 0;
-  if (!is_data || !has_version_4_indexes(table)) return;
+  const bool is_generation = type == static_cast<char>(DataType::kGeneration);
+  if (!(is_data || is_generation) || !has_version_4_indexes(table)) return;
   const std::string row = type_index_row(collection);
   std::string types = table.get(Space::kTally, row).value_or("");
-  std::erase(types, type);
+  const bool existed = std::erase(types, type) > 0;
+  if (const auto count =
+          is_generation && existed != exists ? generation_count(table) : std::nullopt) {
+    set_generation_count(table, exists ? *count + 1 : *count - 1);
+  }
   if (exists) types.insert(std::ranges::lower_bound(types, type), type);
   types.empty() ? table.erase(Space::kTally, row) : table.put(Space::kTally, row, types);
 }

@@ -4,6 +4,7 @@
 // version 4:
 //
 //   'k', collection without its type   the types that have elements, ascending
+//   'g'                                v the number of indexed generation collections
 //   'u'                                the next collection to index; empty after the last
 //
 // Invariants:
@@ -27,6 +28,8 @@ bool has_version_4_indexes(const Table& table);
 bool build_type_index(Table& table);
 // A collection has got its first element, or lost its last.
 void update_type_index(Table& table, ByteView collection, bool exists);
+// False only if no key has a generation row (datatypes/key_removal.h), which is the usual case.
+bool may_have_generations(const Table& table);
 std::string type_index_row(ByteView collection);
 
 // The sizes of a key's collections. The object is valid until one of them is created.

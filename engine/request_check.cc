@@ -17,6 +17,7 @@
 #include "datatypes/json_path.h"
 #include "datatypes/script_call.h"
 #include "engine/request_traits.h"
+#include "engine/script_host.h"
 
 namespace capstan {
 namespace {
@@ -418,6 +419,7 @@ std::optional<Refusal> check_script_command(const RequestBody& command,
   if (!limits.version_4) return check_request(command, limits.input);
   const auto& txn = std::get<TxnRequest>(command);
   if (Problem bad = check_arguments(txn, limits.input)) return bad;
+  if (const DataRequest* data = only_data_command(txn)) return check_data(*data, true);
   return check_outer_txn(txn, limits.input, ClusterVersion::k4);
 }
 

@@ -112,6 +112,7 @@ KeyRange listed_range(const DataRequest& list) {
 }
 
 std::optional<Refusal> refuse_type(const KeyspaceRules& rules, const RequestBody& body) {
+  if (rules.only_own() && rules.own().takes().none()) return std::nullopt;
   TypeCheck check(rules);
   std::visit(check, body);
   return check.take_refusal();

@@ -68,11 +68,11 @@ std::string ScriptHost::refuse(Reason reason, const std::string& detail) {
   return "ERR " + detail;
 }
 
-std::expected<TxnResult, std::string> ScriptHost::call(TxnRequest command) {
+std::expected<TxnResult*, std::string> ScriptHost::call() {
   CAPSTAN_ASSERT(!aborted());
   RequestBudget& budget = store_.budget;
-  command.in_order = true;
-  RequestBody body(std::move(command));
+  command().in_order = true;
+  const RequestBody& body = command_;
   const bool writes = is_write(body);
   if (writes && read_only_) {
     return std::unexpected("ERR Write commands are not allowed from read-only scripts.");
@@ -95,11 +95,12 @@ std::expected<TxnResult, std::string> ScriptHost::call(TxnRequest command) {
     budget.hold(request_bytes(body));
   }
   const std::uint64_t held = budget.held();
-  TxnResult result = store_.execute(std::get<TxnRequest>(std::move(body)), writes);
+  result_.responses.clear();
+  store_.execute(command(), writes, result_);
   budget.release_to(held);  // the interpreter counts what the script keeps
-  budget.check_results(result);
+  budget.check_results(result_);
   if (aborted()) return std::unexpected("");
-  return result;
+  return &result_;
 }
 
 std::optional<std::string> ScriptHost::publish_error(ByteView channel) const {

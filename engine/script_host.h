@@ -14,6 +14,7 @@
 #include <functional>
 #include <optional>
 #include <string>
+#include <variant>
 
 #include "core/api/keyspace.h"
 #include "datatypes/request_budget.h"
@@ -22,6 +23,13 @@
 
 namespace capstan {
 
+// Null unless the transaction is one unconditional data command, as most commands of a script are.
+template <class Txn>
+auto* only_data_command(Txn& txn) {
+  const bool is_single = txn.success.size() == 1 && txn.compare.empty() && txn.failure.empty();
+  return is_single ? std::get_if<DataRequest>(&txn.success.front().op) : nullptr;
+}
+
 class ScriptHost {
  public:
   struct Store {
@@ -29,13 +37,17 @@ class ScriptHost {
     const Table& table;
     RequestBudget& budget;
     Micros unix_time;
-    std::function<TxnResult(TxnRequest&& command, bool writes)> execute;
+    // Fills `result`, which has no responses. It may move from the operations.
+    std::function<void(TxnRequest& command, bool writes, TxnResult& result)> execute;
   };
   static DataResult run(const ScriptEnvironment& environment, const Store& store,
                         const DataRequest& script);
 
-  // An error is a Redis error, which the script may catch unless aborted() is true.
-  std::expected<TxnResult, std::string> call(TxnRequest command);
+  // The next command. It holds the remains of the previous one, so that a caller can reuse them.
+  TxnRequest& command() { return std::get<TxnRequest>(command_); }
+  // Runs command(). The result is valid until the next call. An error is a Redis error, which the
+  // script may catch unless aborted() is true.
+  std::expected<TxnResult*, std::string> call();
   std::optional<std::string> permission_error(const RequestBody& command) const;
   std::optional<std::string> publish_error(ByteView channel) const;
   void forbid_writes() { read_only_ = true; }
@@ -66,6 +78,8 @@ class ScriptHost {
   const Store& store_;
   const DataRequest& script_;
   const ScriptCall& call_;
+  RequestBody command_ = TxnRequest();
+  TxnResult result_;
   bool read_only_ = call_.read_only;
   const std::uint64_t written_before_ = store_.budget.written();
 };

@@ -135,8 +135,8 @@ DataResult Requests::run_script(const DataRequest& script, Executed& done) {
   }
   TxnRequest writes;
   Reason last_refusal = Reason::kNone;
-  const auto execute = [&](TxnRequest&& command, bool is_write) {
-    TxnResult result = txn(command, done);
+  const auto execute = [&](TxnRequest& command, bool is_write, TxnResult& result) {
+    result = txn(command, done);
     last_refusal = mode_refusal(result).value_or(Refusal()).reason;
     if (last_refusal == Reason::kNotInAp) {
       budget_.abort(Reason::kNotInAp,
@@ -144,7 +144,6 @@ DataResult Requests::run_script(const DataRequest& script, Executed& done) {
                     "conditional write or a stream. Not applied.");
     }
     if (is_write) std::ranges::move(command.success, std::back_inserter(writes.success));
-    return result;
   };
   DataResult result =
       ScriptHost::run(scripts_, {Mode::kAp, table_, budget_, replica_.wall(), execute}, script);

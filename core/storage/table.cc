@@ -106,12 +106,19 @@ void Table::erase(Space space, const HashedKey& key) {
   cache(space, key, std::nullopt);
 }
 
+const std::optional<std::string>& Table::load_total(char letter) const {
+  return totals_[static_cast<std::size_t>(letter - 'a')].emplace(get(Space::kTally, ByteView(&letter, 1)));
+}
+
 void Table::cache(Space space, const HashedKey& key, std::optional<ByteView> value) const {
+  if (space == Space::kTally && key.size() == 1 && key[0] >= 'a' && key[0] <= 'z') {
+    totals_[static_cast<std::size_t>(key[0] - 'a')].reset();
+  }
   if (space != Space::kNow) return;
   value && value->empty() ? key_index_.erase(key) : key_index_.store(key, value.value_or(""));
 }
 
-std::optional<ByteView> Table::find_cached(Space space, const HashedKey& key) const {
+[[gnu::flatten]] std::optional<ByteView> Table::find_cached(Space space, const HashedKey& key) const {
   if (space != Space::kNow) return std::nullopt;
   active_->prefetch_slot(space, key);  // for a miss, or for the write that often follows
   const std::optional<ByteView> value = key_index_.find(key);
@@ -284,6 +291,7 @@ void Table::roll_back() {
   begin_change();
   interim_ranks_.reset();
   summaries_.clear();
+  totals_ = {};
   has_savepoint_ = false;
   active_->each_changed_since_savepoint([this](const Memtable::Row& row) {
     if (row.erased) erased_in(row.space).exclude(row.key);
@@ -306,6 +314,7 @@ Table::Frozen Table::freeze() {
 void Table::thaw_done() {
   begin_change();
   if (recent_reads_) recent_reads_->clear();
+  totals_ = {};
   CAPSTAN_ASSERT(frozen_ != nullptr);
   frozen_ = nullptr;
   erased_ = {};
@@ -320,6 +329,7 @@ void Table::reset() {
   begin_change();
   interim_ranks_.reset();
   summaries_.clear();
+  totals_ = {};
   if (recent_reads_) recent_reads_->clear();
   key_index_.clear();
   active_ = parts_.take();

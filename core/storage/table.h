@@ -68,6 +68,12 @@ class Table {
       show(ByteView(*value));
     }
   }
+  // A row of Space::kTally whose name is one lower-case letter describes the whole store, and most
+  // commands read several. cache_recent_reads() keeps them. The result is valid until a change.
+  const std::optional<std::string>& total(char letter) const {
+    const auto& known = totals_.at(static_cast<std::size_t>(letter - 'a'));
+    return known && recent_reads_ ? *known : load_total(letter);
+  }
   // Of Memtable::expect().
   void expect(Space space, std::span<const ByteView> keys) const {
     if (space == Space::kNow) {
@@ -135,6 +141,7 @@ class Table {
 
  private:
   void begin_change();
+  const std::optional<std::string>& load_total(char letter) const;
   void load_all(Space space, std::span<const ByteView> keys) const;
   void count_backend_access() const;
   std::optional<ByteView> find_cached(Space space, const HashedKey& key) const;
@@ -155,6 +162,7 @@ class Table {
   std::function<void(const Error&)> base_failed_;
   mutable RowCache key_index_;  // an empty value stands for an absent row
   mutable std::optional<RecentReads> recent_reads_;
+  mutable std::array<std::optional<std::optional<std::string>>, 'z' - 'a' + 1> totals_;
   mutable std::set<std::string> index_requests_;
   mutable std::shared_ptr<InterimRanks> interim_ranks_;
   mutable RowCache summaries_{std::size_t{256} << 10};

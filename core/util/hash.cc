@@ -18,7 +18,7 @@ bool hashes_with_avx2([[maybe_unused]] ByteView bytes) {
 
 }  // namespace
 
-std::uint64_t xxh3(ByteView bytes, std::uint64_t seed) {
+[[gnu::noinline]] std::uint64_t xxh3(ByteView bytes, std::uint64_t seed) {
   if (hashes_with_avx2(bytes)) return xxh3_avx2(bytes.data(), bytes.size(), seed);
   return XXH3_64bits_withSeed(bytes.data(), bytes.size(), seed);
 }

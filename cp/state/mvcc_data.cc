@@ -142,11 +142,16 @@ void MvccData::note_removal(const std::string& key) {
 
 bool MvccData::set_element(const std::string& name, const std::optional<std::string>& value,
                            How how) {
-  const std::optional<std::string> was = mvcc_.set_element(name, value, has_order(name));
-  element_changed(mvcc_.table(), mvcc_.index_batch(), name, was, value,
-                  watched_revision(table(), name, next(mvcc_.facts().revision)));
-  mvcc_.index_batch().flush(mvcc_.table());
-  if (is_expiry(name)) mvcc_.moments().changed(value);
+  const bool is_ordered = has_order(name);
+  const std::optional<std::string> was = mvcc_.set_element(name, value, is_ordered);
+  const Revision watched = watched_revision(table(), name, next(mvcc_.facts().revision));
+  if (is_ordered) {  // the batch keeps its buffers
+    element_changed(mvcc_.table(), mvcc_.index_batch(), name, was, value, watched);
+    mvcc_.index_batch().flush(mvcc_.table());
+  } else {
+    element_changed(mvcc_.table(), name, was, value, watched);
+  }
+  if (is_ordered && is_expiry(name)) mvcc_.moments().changed(value);
   mvcc_.events().changed(table(), name, was.has_value(), how);
   return was.has_value();
 }

@@ -47,7 +47,7 @@ class MvccData final : public EngineStore {
   bool decides() const override { return true; }
   bool legacy_rules() const override { return legacy_; }
   bool version_4() const override { return version_4_; }
-  bool has_streams() const override { return tally_of(table(), kStreamIndex) > 0; }
+  bool has_streams() const override { return table().total(kStreamIndex[0]).has_value(); }
   bool chunks_by_size() const override { return false; }
   std::string unique_name() const override;
   // The log is the only writer, and the counter is the revision that the command creates.

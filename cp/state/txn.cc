@@ -326,8 +326,17 @@ PutResult TxnRun::run(const PutRequest& request) {
 
 DataResult TxnRun::run_script(const DataRequest& script, Micros unix_time) {
   CAPSTAN_ASSERT(scripts_ != nullptr);
-  const auto execute = [this](TxnRequest&& command, bool) {
-    return TxnRun(mvcc_, leases_, command, budget_, source_).run();
+  const auto execute = [this](const TxnRequest& command, bool, TxnResult& result) {
+    const DataRequest* data = only_data_command(command);
+    if (data == nullptr) {
+      result = TxnRun(mvcc_, leases_, command, budget_, source_).run();
+      return;
+    }
+    mvcc_.events().next_command();
+    result.succeeded = true;
+    ResponseOp& response = result.responses.emplace_back();
+    response.result = run(*data);
+    response.revision = mvcc_.revision();
   };
   const bool answers = budget_.set_answers(true);
   if (Mutants::on(Mutant::kScriptTimeDiffers) && answers) unix_time += kMillisecond;

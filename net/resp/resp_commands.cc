@@ -370,11 +370,12 @@ std::vector<RespCommand> all_commands() {
     if (command.plan == plan_del) command.borrowed = {kData, {}, find_data_command("del.some")};
     if (command.plan == plan_moment || command.plan == plan_getset) command.borrowed = {kData};
     const DataCommand* data = find_data_command(command.name);
+    if (command.plan == plan_del) command.same_as = find_data_command("del");
+    if (command.plan == plan_data && command.database_plan == nullptr) command.same_as = data;
     if (command.borrowed || command.first_key != 1 || data == nullptr || !is_batchable(*data)) {
       continue;
     }
-    const bool is_direct = command.plan == plan_data && command.database_plan == nullptr;
-    command.borrowed = {kData, {}, is_direct ? data : nullptr};
+    command.borrowed = {kData, {}, command.same_as};
   }
   std::ranges::sort(all, {}, &RespCommand::name);
   return all;

@@ -89,6 +89,8 @@ struct RespCommand {
   // Set if the command can run in a batch. It has no arguments here. A data command without `data`
   // needs its plan.
   std::optional<BorrowedCommand> borrowed = {};
+  // Set if the plan only passes the arguments to this command, and writes its result.
+  const DataCommand* same_as = nullptr;
   // Replaces `plan` in a numbered database (net/resp/resp_database.h), and translates its own keys.
   std::expected<RespPlan, std::string> (*database_plan)(const RespArgs&, Database) = nullptr;
 

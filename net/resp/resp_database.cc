@@ -89,13 +89,14 @@ void Database::select(ByteView number, RespWriter& out) {
   out.simple("OK");
 }
 
+bool Database::may_translate(const RespArgs& args) const {
+  return number_ && (*number_ > 0 || std::any_of(args.begin() + 1, args.end(), in_database_area));
+}
+
 Planned Database::plan(const RespCommand& command, const RespArgs& args) const {
   const bool translates_itself = number_ && command.database_plan != nullptr;
   Planned plan = translates_itself ? command.database_plan(args, *this) : command.plan(args);
-  if (number_ && !translates_itself &&
-      (*number_ > 0 || std::any_of(args.begin() + 1, args.end(), in_database_area))) {
-    translate(plan);
-  }
+  if (!translates_itself && may_translate(args)) translate(plan);
   return plan;
 }
 

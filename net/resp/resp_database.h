@@ -47,6 +47,8 @@ class Database {
 
   // Requires a command that has a plan, and its arity.
   Planned plan(const RespCommand& command, const RespArgs& args) const;
+  // False if every key among the arguments is stored under its own name.
+  bool may_translate(const RespArgs& args) const;
   // Translates the declared keys of a script. The script itself sees the client's names.
   std::optional<std::string> translate(TxnRequest& request) const;
   // Removes the prefix from the key names in the result of a data command.

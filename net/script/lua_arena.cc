@@ -2,6 +2,7 @@
 
 #include <sys/mman.h>
 
+#include <algorithm>
 #include <array>
 #include <bit>
 #include <cstdint>
@@ -109,10 +110,39 @@ void* LuaArena::resize(void* block, std::size_t before, std::size_t after, std::
   return moved;
 }
 
-void LuaArena::restore(ByteView image) {
-  commit(image.size());
-  std::memcpy(base_, image.data(), image.size());
-  CAPSTAN_ASSERT(used() == image.size());
+LuaArena::Image LuaArena::image() const {
+  constexpr std::size_t kGapMin = 256, kLinkBytes = sizeof(void*);
+  std::vector<Image::Span> gaps{{used(), 0}};
+  for (SizeClass each = size_class(kGapMin); each.bytes < used();
+       each = size_class(each.bytes + 1)) {
+    for (void* block = header().free[each.index]; block != nullptr;
+         block = *static_cast<void**>(block)) {
+      const auto offset = static_cast<std::size_t>(static_cast<char*>(block) - base_);
+      gaps.push_back({offset + kLinkBytes, each.bytes - kLinkBytes});
+    }
+  }
+  std::ranges::sort(gaps, {}, &Image::Span::offset);
+  Image image;
+  std::size_t from = 0;
+  for (const Image::Span& gap : gaps) {
+    CAPSTAN_ASSERT(from <= gap.offset);
+    image.spans.push_back({from, gap.offset - from});
+    image.bytes.append(base_ + from, gap.offset - from);
+    from = gap.offset + gap.size;
+  }
+  image.bytes.shrink_to_fit();
+  return image;
+}
+
+void LuaArena::restore(const Image& image) {
+  const std::size_t end = image.spans.back().offset + image.spans.back().size;
+  commit(end);
+  const char* bytes = image.bytes.data();
+  for (const auto& [offset, size] : image.spans) {
+    std::memcpy(base_ + offset, bytes, size);
+    bytes += size;
+  }
+  CAPSTAN_ASSERT(used() == end);
 }
 
 void LuaArena::release() {

@@ -9,14 +9,23 @@
 
 #include <cstddef>
 #include <string>
-
-#include "core/util/types.h"
+#include <vector>
 
 namespace capstan::net::script {
 
 class LuaArena {
  public:
   static constexpr std::size_t kBytes = std::size_t{256} << 20;
+
+  // The used memory, without the contents of large free blocks. Those are half of the memory after
+  // a compilation.
+  struct Image {
+    struct Span {
+      std::size_t offset, size;
+    };
+    std::vector<Span> spans;  // ascending; the last one ends at used()
+    std::string bytes;
+  };
 
   // Reserves the address space of an arena, and checks that `usable_bytes` of it can be committed.
   // Returns null if a limit of the process prevents that.
@@ -34,8 +43,8 @@ class LuaArena {
   std::size_t used() const;
   bool contains(const void* address) const;
 
-  std::string image() const { return {base_, used()}; }
-  void restore(ByteView image);
+  Image image() const;
+  void restore(const Image& image);
   // Returns the pages of a large run to the system. Call restore() before the next use.
   void release();
 

@@ -146,9 +146,10 @@ LuaSandbox* LuaSandbox::running_at(const void* address) {
 
 // ---- Loading ------------------------------------------------------------------------------------
 
-const std::string& LuaSandbox::library_image(bool with_math_and_codecs) {
-  std::string& image = library_images_[(version_4_ ? 2U : 0U) + (with_math_and_codecs ? 1U : 0U)];
-  if (!image.empty()) return image;
+const LuaArena::Image& LuaSandbox::library_image(bool with_math_and_codecs) {
+  LuaArena::Image& image =
+      library_images_[(version_4_ ? 2U : 0U) + (with_math_and_codecs ? 1U : 0U)];
+  if (!image.spans.empty()) return image;
   arena_.restore(blank_image_);
   run_ = {};
   const int status = lua_cpcall(
@@ -199,7 +200,7 @@ std::expected<lua_State*, CompileError> LuaSandbox::load(ByteView source, bool v
       cache_.clear();
       cached_bytes_ = 0;
     }
-    cached_bytes_ += source.size() + compiled->image.size();
+    cached_bytes_ += source.size() + compiled->image.bytes.size();
     cached = cache_.insert_or_assign(hash, *std::move(compiled)).first;
   }
   if (!is_known) cached->second.owner = owner;
@@ -252,7 +253,8 @@ std::string LuaSandbox::refusal() const {
 
 // ---- Limits -------------------------------------------------------------------------------------
 
-void* LuaSandbox::allocate(void* self, void* block, std::size_t before, std::size_t after) {
+[[gnu::flatten]] void* LuaSandbox::allocate(void* self, void* block, std::size_t before,
+                                            std::size_t after) {
   LuaSandbox& sandbox = *static_cast<LuaSandbox*>(self);
   Run& run = sandbox.run_;
   void* const moved =
@@ -313,7 +315,7 @@ void LuaSandbox::charge_later(std::uint64_t steps) {
   const std::size_t units = run_.unpaced / kStepsPerUnit;
   run_.unpaced %= kStepsPerUnit;
   run_.units += units;
-  SlicedTask::count_work(units);
+  if (units > 0) SlicedTask::count_work(units);
 }
 
 // A lookup can compare the text with every string of its hash chain.

@@ -87,7 +87,8 @@ class LuaSandbox {
     bool overdraft = false;
   };
   struct Compiled {
-    std::string source, image;
+    std::string source;
+    LuaArena::Image image;
     bool version_4;
     Run run;
     std::weak_ptr<const void> owner = {};  // of a copy of the source
@@ -95,7 +96,7 @@ class LuaSandbox {
 
   explicit LuaSandbox(char* memory);
   static std::unique_ptr<LuaSandbox> create();
-  const std::string& library_image(bool with_math_and_codecs);
+  const LuaArena::Image& library_image(bool with_math_and_codecs);
   static void* allocate(void* self, void* block, std::size_t before, std::size_t after);
   static void count_instructions(lua_State* lua, lua_Debug* frame);
   static int note_error(lua_State* lua);
@@ -109,8 +110,8 @@ class LuaSandbox {
   Run run_;
   lua_State* lua_ = nullptr;
   bool is_reserved_ = false, version_4_ = false;
-  std::string blank_image_;
-  std::array<std::string, 4> library_images_;          // without a script; built on demand
+  LuaArena::Image blank_image_;
+  std::array<LuaArena::Image, 4> library_images_;      // without a script; built on demand
   std::unordered_map<std::uint64_t, Compiled> cache_;  // by the hash of the source
   std::size_t cached_bytes_ = 0;
   std::array<std::uint64_t, 61> likely_hashes_{};  // of a source, by its size

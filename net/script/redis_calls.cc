@@ -5,6 +5,7 @@
 
 #include "core/util/sliced_task.h"
 #include "net/resp/resp_channels.h"
+#include "net/resp/resp_data.h"
 #include "net/resp/resp_scan.h"
 #include "net/resp/resp_sets.h"
 #include "net/resp/resp_streams.h"
@@ -74,6 +75,9 @@ void RedisCalls::dispatch(const RespArgs& args, RespWriter& out) {
   if (!command->fits(args.size())) {
     return out.error("ERR Wrong number of args calling Redis command from script");
   }
+  if (command->same_as != nullptr && !database_.may_translate(args)) {
+    return run_data_command(*command->same_as, args, out);
+  }
   if (command->plan != nullptr) return run_plan(*command, args, out);
   const std::string_view name = command->name;
   if (name.ends_with("scan")) return scan(args, name == "scan" ? '\0' : name[0], out);
@@ -96,6 +100,31 @@ void RedisCalls::fail(const std::string& error, RespWriter& out) {
   out.error(error);
 }
 
+// Needs no plan, and reuses the memory of the previous command.
+void RedisCalls::run_data_command(const DataCommand& command, const RespArgs& args,
+                                  RespWriter& out) {
+  TxnRequest& txn = host_.command();
+  if (only_data_command(txn) == nullptr) txn = {{}, {{DataRequest()}}, {}};
+  std::vector<std::string>& words = std::get<DataRequest>(txn.success.front().op).args;
+  words.assign(args.begin(), args.end());
+  words.front() = command.name;
+  const auto result = host_.call();
+  // No budget counts spare capacity, and an AP engine keeps the arguments of each write.
+  constexpr std::size_t kReusedBytesMax = 1024;
+  if (host_.mode() == Mode::kAp ||
+      std::ranges::any_of(args, [](ByteView word) { return word.size() > kReusedBytesMax; })) {
+    txn.success.clear();
+  }
+  if (!result) return out.error(result.error());
+  write_result(out, std::get<DataResult>((*result)->responses.at(0).result), command);
+}
+
+void RedisCalls::execute(RespPlan& plan, RespWriter& out) {
+  host_.command() = std::move(plan.ask);
+  const auto result = host_.call();
+  result ? plan.say(out, **result) : out.error(result.error());
+}
+
 void RedisCalls::run_plan(const RespCommand& command, const RespArgs& args, RespWriter& out) {
   if (const auto error = blocking_error(command, args)) return out.error(*error);
   Planned plan = database_.plan(command, args);
@@ -106,15 +135,13 @@ void RedisCalls::run_plan(const RespCommand& command, const RespArgs& args, Resp
   } else if (command.plan == plan_stream_report) {
     std::get<DataRequest>(plan->ask.success.front().op).args.back() = report_time(host_.now());
   }
-  auto result = host_.call(std::move(plan->ask));
-  result ? plan->say(out, *result) : out.error(result.error());
+  execute(*plan, out);
 }
 
 void RedisCalls::scan(const RespArgs& args, char type, RespWriter& out) {
   Planned plan = plan_scan(args, type, cursors_, database_);
   if (!plan) return fail(plan.error(), out);
-  auto result = host_.call(std::move(plan->ask));
-  result ? plan->say(out, *result) : out.error(result.error());
+  execute(*plan, out);
 }
 
 // A node's key count includes other groups, so members could disagree on it.

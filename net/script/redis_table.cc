@@ -60,14 +60,19 @@ RespArgs command_arguments(lua_State* lua) {
   LuaSandbox& sandbox = LuaSandbox::of(lua);
   const std::size_t bytes_max = std::size_t{sandbox.version_4() ? 64U : 16U} << 20;
   RespArgs args;
-  args.reserve(static_cast<std::size_t>(lua_gettop(lua)));
+  const int count = lua_gettop(lua);
+  args.reserve(static_cast<std::size_t>(count));
   std::size_t bytes = 0;
-  for (int i = 1; i <= lua_gettop(lua) && lua_isstring(lua, i) != 0; ++i) {
-    if (lua_type(lua, i) == LUA_TNUMBER && !std::isnan(lua_tonumber(lua, i))) {
+  for (int i = 1; i <= count; ++i) {
+    const int type = lua_type(lua, i);
+    if (type != LUA_TSTRING && type != LUA_TNUMBER) break;
+    if (type == LUA_TNUMBER && !std::isnan(lua_tonumber(lua, i))) {
       sandbox.push_text(score_text(lua_tonumber(lua, i)));  // Lua would keep only 14 digits
       lua_replace(lua, i);
     }
-    bytes += args.emplace_back(check_text(lua, i)).size();
+    std::size_t size = 0;
+    const char* const text = lua_tolstring(lua, i, &size);
+    bytes += args.emplace_back(text, size).size();
   }
   sandbox.charge(100 + 8 * args.size() + bytes / 16);
   if (bytes > bytes_max) {

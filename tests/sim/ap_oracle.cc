@@ -65,6 +65,7 @@ void ApOracle::turned(int node) {
       last->ahead_hash == now.ahead_hash && last->provisional == now.provisional) {
     return;
   }
+  vector_after_[now.actor][now.vector.of(now.actor)] = now.vector;
   world_.note(Kind::kVector, static_cast<std::uint64_t>(node), now.digest.low, now.ahead_hash == 0);
   const auto [known, first] = digests_.emplace(hash_of(now), now.digest);
   counters_.add("digests compared", first ? 0 : 1);
@@ -149,6 +150,11 @@ bool ApOracle::had_seen(std::size_t later, const Asked& later_asked, const Asked
   const Dot& own = later_asked.applied_as;
   if (own.actor == earlier.reply.write_id.actor && own.sequence > earlier.reply.write_id.sequence)
     return true;
+  if (const auto turns = vector_after_.find(own.actor); turns != vector_after_.end()) {
+    const auto applied = turns->second.lower_bound(own.sequence);
+    const Dot write{earlier.reply.write_id.actor, earlier.reply.write_id.sequence};
+    if (applied != turns->second.begin() && std::prev(applied)->second.covers(write)) return true;
+  }
   const Before& before = found->second;
   if (before.vector.covers(Dot{earlier.reply.write_id.actor, earlier.reply.write_id.sequence}))
     return true;

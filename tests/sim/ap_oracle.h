@@ -91,6 +91,8 @@ class ApOracle {
   std::vector<int> members_;
   std::unordered_map<std::uint64_t, Hash128> digests_;  // by hash of vector and ahead
   std::map<std::size_t, Before> before_;                // by operation
+  // The vector at the end of the last turn in which an actor had made so many writes.
+  std::map<Actor, std::map<Sequence, VersionVector>> vector_after_;
 };
 
 }  // namespace capstan::sim

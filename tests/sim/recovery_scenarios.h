@@ -74,7 +74,7 @@ inline std::string moved_rows_are_salvaged(Mode mode) {
   REQUIRE(world.insist(0, QuietCluster::change(kCreate, "first/", Mode::kCp)));
   world.cluster.wait(3 * kSecond);
   for (const std::string prefix : {"moved/", "stays/"}) {
-    REQUIRE(world.insist(0, redis_command({"set", prefix + "string", "v", "ex", "1000"})));
+    REQUIRE(world.insist(0, redis_command({"set", prefix + "string", "v", "px", "1000000"})));
     REQUIRE(world.insist(1, redis_command({"hset", prefix + "hash", "field", "v"})));
     REQUIRE(world.insist(2, redis_command({"incrby", prefix + "counter", "5"})));
   }

@@ -18,9 +18,10 @@ TEST_CASE("recent reads: a table equals a map across checkpoints and rollbacks")
   Rng rng(1);
   for (int step = 0; step < 20'000; ++step) {
     const Space space = rng.chance(0.5) ? Space::kCell : Space::kTally;
-    const std::string key = std::to_string(rng.below(3));
+    const std::string key(1, "amz"[rng.below(3)]);
     std::optional<std::string>& expected = model[{space, key}];
     REQUIRE((table.get(space, key) == expected));
+    REQUIRE((table.total(key[0]) == model[{Space::kTally, key}]));
     const std::uint64_t action = rng.below(10);
     if (action == 0) {
       table.put(space, key, expected.emplace(std::to_string(step)));
@@ -31,6 +32,7 @@ TEST_CASE("recent reads: a table equals a map across checkpoints and rollbacks")
       table.set_savepoint();
       table.put(space, key, "trial");
       REQUIRE((table.get(space, key) == "trial"));
+      REQUIRE((table.total(key[0]) == table.get(Space::kTally, key)));
       table.roll_back();
     } else if (action < 6 && table.freezing()) {
       table.thaw_done();
