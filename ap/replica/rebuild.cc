@@ -291,7 +291,7 @@ void Rebuild::repeat_reset(const std::string& key, const Counter& salvaged) {
     const bool same = is != nullptr && is->begun == was.begun;
     // The slot's node is corrupted too. It adds this amount again if it had not seen the reset.
     const Dot seen{was.actor, was.seen};
-    if (was.taken != 0 && peers_.has_node(was.actor.node) &&
+    if (was.taken != 0 && peers_.has_node(was.actor.node) && !has_moved(key, seen) &&
         !causal_.context(bucket_of(key)).covers(seen)) {
       const Amount amount = was.taken - (same ? is->total : 0);
       cells_.books().increment_lost(key, seen, data::counter_text("0", amount, was.kind), now);

@@ -55,8 +55,8 @@ TEST_CASE("list index: order and ranks match a model, before and after cluster v
     while (!model.empty()) toggle(*model.begin());
     batch.flush(store.rows);
     store.run({"del", "other"});
-    store.rows.scan(Space::kTally, {}, {}, [](ByteView name, ByteView) {
-      CHECK(name == "u");
+    store.rows.scan(Space::kTally, {}, {}, [](ByteView name, ByteView value) {
+      CHECK((name == "u" || (name == "g" && value == ByteView("\0", 1))));  // of the type index
       return true;
     });
   }

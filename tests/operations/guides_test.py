@@ -217,8 +217,7 @@ def status_names_a_directory_from_before_the_recovery(mode):
         n2.wipe()
         n2.sh(f"mv old {DATA}")
         n2.start(join="n1=n1,n2=n2,n3=n3")
-        status = "status --user=root:sesame"
-        wait_for_text(lambda: " ".join(n1.capstan(status, check=False).split()),
+        wait_for_text(lambda: " ".join(n1.capstan("status", check=False).split()),
                       "n2 answers at .* with another member ID. Its data directory belongs")
 
 

@@ -357,7 +357,7 @@ TEST_CASE("cluster mutants: users that could not be saved are fetched again") {
 
 TEST_CASE("cluster mutants: a salvage omits the writes that have moved to a keyspace") {
   check_scenario_catches(ap::mutants::moved_write_salvaged,
-                         [] { return moved_rows_are_salvaged(Mode::kCp); });
+                         [] { return moved_rows_are_salvaged(Mode::kCp, 0); });
 }
 
 TEST_CASE("cluster mutants: a late Hello replaces no disk") {

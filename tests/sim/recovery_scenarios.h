@@ -67,8 +67,8 @@ inline std::string all_backends_are_corrupted() {
   return world.cluster.world.oracle() == "no false alarm" ? "" : "no node raises the alarm";
 }
 
-// Every backend is corrupted before the rows that a new keyspace has taken are deleted from it.
-inline std::string moved_rows_are_salvaged(Mode mode) {
+// Every backend is corrupted `delay` after the leader has moved some keys to a new keyspace.
+inline std::string moved_rows_are_salvaged(Mode mode, Micros delay) {
   QuietCluster world(Mode::kAp);
   using enum KeyspaceRequest::Action;
   REQUIRE(world.insist(0, QuietCluster::change(kCreate, "first/", Mode::kCp)));
@@ -78,8 +78,14 @@ inline std::string moved_rows_are_salvaged(Mode mode) {
     REQUIRE(world.insist(1, redis_command({"hset", prefix + "hash", "field", "v"})));
     REQUIRE(world.insist(2, redis_command({"incrby", prefix + "counter", "5"})));
   }
-  REQUIRE(world.insist(0, QuietCluster::change(kCreate, "moved/", mode)));
-  for (int node = 0; node < 3; ++node) REQUIRE(world.reaches_mode(node, "moved/", mode));
+  SimNode& leader = world.cluster.node(world.leader());
+  leader.submit(QuietCluster::change(kCreate, "moved/", mode), [](const Reply&) {});
+  const auto has_moved = [&] {
+    const KeyspaceRule* rule = leader.machine()->rules().find("moved/");
+    return rule != nullptr && !rule->within;
+  };
+  REQUIRE(world.cluster.within(QuietCluster::kPatience, has_moved, 10));
+  world.cluster.wait(delay);
   for (const auto& node : world.cluster.nodes) node->crash(false);
   for (const auto& node : world.cluster.nodes) {
     REQUIRE(node->damage_base(0));
@@ -91,7 +97,12 @@ inline std::string moved_rows_are_salvaged(Mode mode) {
     REQUIRE(world.has_key(0, key));
   }
   const std::optional<Reply> log = world.insist(0, ConflictsRequest{});
-  return log && std::get<ConflictsResult>(log->body).total == 0 ? "" : "a moved key is a conflict";
+  if (!log) return "the conflict log is unavailable";
+  std::string listed;
+  for (const Conflict& entry : std::get<ConflictsResult>(log->body).conflicts) {
+    listed += entry.key + " has lost to " + entry.winner_value + "; ";
+  }
+  return listed;
 }
 
 inline std::string cluster_version_is_stored_late() {

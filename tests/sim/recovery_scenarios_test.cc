@@ -14,8 +14,10 @@ TEST_CASE("recovery: the corruption of every backend raises the alarm") {
 }
 
 TEST_CASE("recovery: a salvage omits the writes that have moved to a keyspace") {
-  CHECK(moved_rows_are_salvaged(Mode::kCp) == "");
-  CHECK(moved_rows_are_salvaged(Mode::kAp) == "");
+  for (const Micros delay : {Micros{0}, 50 * kMillisecond}) {
+    CHECK(moved_rows_are_salvaged(Mode::kCp, delay) == "");
+    CHECK(moved_rows_are_salvaged(Mode::kAp, delay) == "");
+  }
 }
 
 TEST_CASE("recovery: a node stores the cluster version when its disk has room again") {
