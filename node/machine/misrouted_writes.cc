@@ -102,7 +102,7 @@ bool MisroutedWrites::settle(const Batch& batch, bool deletes) {
 std::map<std::string, VersionVector> MisroutedWrites::moved_writes() const {
   std::map<std::string, VersionVector> moved;
   for (const KeyspaceRule& rule : log_.keyspaces().rules().all()) {
-    if (!is_inner(rule) || rule.within) continue;
+    if (!is_inner(rule) || (rule.within && rule.mode == Mode::kAp)) continue;  // no cutover yet
     if (const auto report = first_migration(rule)) moved[rule.prefix] = cutover_vector(*report);
   }
   return moved;

@@ -82,7 +82,7 @@ inline std::string moved_rows_are_salvaged(Mode mode, Micros delay) {
   leader.submit(QuietCluster::change(kCreate, "moved/", mode), [](const Reply&) {});
   const auto has_moved = [&] {
     const KeyspaceRule* rule = leader.machine()->rules().find("moved/");
-    return rule != nullptr && !rule->within;
+    return rule != nullptr && rule->mode == Mode::kCp;  // AP keys pass through the log too
   };
   REQUIRE(world.cluster.within(QuietCluster::kPatience, has_moved, 10));
   world.cluster.wait(delay);
