@@ -35,6 +35,10 @@ std::string ClientInfo::line() const {
   add("ssub", std::to_string(shard_channels));
   add("lib-name", library);
   add("lib-ver", library_version);
+  add("qbuf", std::to_string(input_bytes));
+  add("argv-mem", std::to_string(argument_bytes));
+  // redis-py requires these fields. They describe buffers that Capstan does not have.
+  for (const char* field : {"qbuf-free", "obl", "oll"}) add(field, "0");
   return text + '\n';
 }
 

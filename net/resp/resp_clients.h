@@ -19,7 +19,7 @@ struct ClientInfo {
   std::string_view address, name, user, command, library, library_version;
   Micros age = 0, idle = 0;
   std::size_t database = 0, channels = 0, patterns = 0, shard_channels = 0;
-  std::size_t output_bytes = 0, total_bytes = 0;
+  std::size_t input_bytes = 0, argument_bytes = 0, output_bytes = 0, total_bytes = 0;
   std::int64_t queued = -1;  // commands after MULTI
   int protocol = 2;
   bool blocked = false, fails_over = false;

@@ -120,6 +120,8 @@ ClientInfo RespSession::client_info() const {
           .channels = listener_ ? listener_->count(Subscription::kChannel) : 0,
           .patterns = listener_ ? listener_->count(Subscription::kPattern) : 0,
           .shard_channels = listener_ ? listener_->count(Subscription::kShardChannel) : 0,
+          .input_bytes = account().usage()[MemoryUse::kInput],
+          .argument_bytes = account().usage()[MemoryUse::kPending],
           .output_bytes = output_bytes(),
           .total_bytes = account().usage().total(),
           .queued = in_multi() ? static_cast<std::int64_t>(transaction_.size()) : -1,

@@ -220,6 +220,7 @@ def a_killed_waiter_takes_no_element(node, _mode):
     eventually_equal(lambda: client.info()["blocked_clients"], 1)
     [row] = client.client_list(client_id=[str(identity)])
     assert_equal([row[field] for field in ("name", "flags", "cmd")], ["worker", "b", "blpop"])
+    assert_equal(client.client_info()["id"], client.client_id())
     assert_equal(node.pipeline([("CLIENT", "KILL", row["addr"]), ("RPUSH", "jobs", "a"),
                                 ("LLEN", "jobs")]), ["OK", 1, 1])
     assert_equal(replies_until_closed(waiter), [])
