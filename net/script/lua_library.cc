@@ -5,8 +5,10 @@
 #include <algorithm>
 #include <array>
 #include <cmath>
+#include <cstdio>
 #include <cstdlib>
 #include <span>
+#include <string>
 #include <string_view>
 
 #include "net/script/lua_sandbox.h"
@@ -80,11 +82,46 @@ std::uint64_t exponent_cost(lua_State* lua, int argument) {
   return static_cast<std::uint64_t>(std::abs(std::ilogb(value)));
 }
 
+// The result of C's conversion to an unsigned long on x86-64.
+std::uint64_t wrap_unsigned(double value) {
+  if (value >= 0) return value < 0x1p64 ? static_cast<std::uint64_t>(value) : 0;
+  return static_cast<std::uint64_t>(value >= -0x1p63 ? static_cast<std::int64_t>(value)
+                                                     : INT64_MIN);
+}
+
+// Replaces an argument that is out of range for `conversion`, such as "%08x", so that every CPU
+// prints what Redis prints on x86-64. Returns the conversion for the new argument.
+ByteView wrap_argument(lua_State* lua, int argument, ByteView conversion) {
+  const double value = lua_tonumber(lua, argument);
+  const char type = conversion.back();
+  if (type == 'd' || type == 'i') {
+    lua_pushnumber(lua, -0x1p63);
+  } else if (type == 'c') {
+    lua_pushinteger(lua, std::abs(value) < 0x1p31 ? static_cast<int>(value) : 0);
+  } else {
+    // A double cannot hold the result, so it becomes a string. Lua first validates the conversion.
+    lua_pushcfunction(lua, lua_tocfunction(lua, lua_upvalueindex(1)));
+    LuaSandbox::of(lua).push_text(conversion);
+    lua_pushinteger(lua, 0);
+    lua_call(lua, 2, 0);
+    const std::string of_long = std::string(conversion).insert(conversion.size() - 1, "l");
+    std::array<char, 128> text{};  // a valid width or precision has two digits
+    const int size = std::snprintf(text.data(), text.size(), of_long.c_str(), wrap_unsigned(value));
+    LuaSandbox::of(lua).push_text({text.data(), static_cast<std::size_t>(size)});
+    conversion = "%s";
+  }
+  lua_replace(lua, argument);
+  return conversion;
+}
+
 std::uint64_t format_cost(lua_State* lua) {
   const ByteView format = check_text(lua, 1);
   std::uint64_t cost = format.size();
   int argument = 1;
+  std::string rewritten;  // replaces the first `rewritten_upto` bytes of the format
+  std::size_t rewritten_upto = 0;
   for (auto at = format.find('%'); at != ByteView::npos; at = format.find('%', at + 1)) {
+    const std::size_t begin = at;
     at = format.find_first_not_of("-+ #0123456789.", at + 1);
     if (at == ByteView::npos) break;
     if (format[at] == '%') continue;
@@ -96,8 +133,15 @@ std::uint64_t format_cost(lua_State* lua) {
     if (!ByteView("cdiouxX").contains(format[at])) continue;
     const double value = luaL_checknumber(lua, argument);
     const double least = format[at] == 'd' || format[at] == 'i' ? -0x1p63 : 0;
-    luaL_argcheck(lua, value >= least && value < (format[at] == 'c' ? 256 : 0x1p63), argument,
-                  "number is out of range");
+    if (value >= least && value < (format[at] == 'c' ? 256 : 0x1p63)) continue;
+    luaL_argcheck(lua, LuaSandbox::of(lua).version_4(), argument, "number is out of range");
+    rewritten += format.substr(rewritten_upto, begin - rewritten_upto);
+    rewritten += wrap_argument(lua, argument, format.substr(begin, at + 1 - begin));
+    rewritten_upto = at + 1;
+  }
+  if (rewritten_upto > 0) {
+    LuaSandbox::of(lua).push_text(rewritten.append(format.substr(rewritten_upto)));
+    lua_replace(lua, 1);
   }
   return cost;
 }

@@ -71,6 +71,10 @@ math.randomseed(-1700000000000) return math.random(1e9)
 local t = {} for i = 1, 9 do t[redis.sha1hex(i)] = i end return cjson.encode(t)
 return {struct.pack('>Bi3c0s', 2, -2, 'ab', 'c'), struct.unpack('Bc0s', '?\2abc\0', 2)}
 return {(pcall(struct.unpack, 'i', 'a')), (pcall(struct.size, 's')), (pcall(struct.pack, 'q'))}
+return ('%x|%08X|%%|%-24o|%u|%#.20x|%s'):format(-1, bit.lshift(1, 31), -8, '-2.5', -0.5, 'end')
+return ('%x %x %x %x %x %u'):format(2^63, 2^64, -2^63, -2^64, 1 / 0, 0 / 0)
+return ('%d %5i %d|%c%3c%c'):format(2^63, -1 / 0, 0 / 0, 321, -191.5, 2^40)
+return {(pcall(string.format, '%100x', -1)), (pcall(string.format, '%------x', -1))}
 return {redis.call('dbsize'), redis.call('info'):match('redis_mode:%a+')}
 """.strip().splitlines()
 
