@@ -131,6 +131,7 @@ class Bench final {
   std::uint64_t growth_parts_ = 0;
   BenchPart part_;
   Micros part_begin_ = 0;
+  bool has_succeeded_ = false, may_have_written_ = false;  // any request of the run
   std::optional<Error> failure_;
   BenchResult result_;
 };
@@ -144,6 +145,13 @@ Result<BenchResult> Bench::run() {
   if (connect(first) && connect(plan_.clients)) {
     if (run_stage(BenchStage::kPreload)) measure();
     if (failure_) failure_->context.insert(0, "preload: ");
+    // A Redis error explains itself, but a server of another protocol gives no reason.
+    if (failure_ && app_ && !has_succeeded_ &&
+        (plan_.protocol == BenchProtocol::kGrpc || failure_->code != ErrorCode::kMismatch)) {
+      failure_->context +=
+          "\n--app=" + std::string(plan_.app->name) + " requires " +
+          (plan_.app->requires_cp ? "Capstan in CP mode, or etcd" : "Capstan, Redis or Valkey");
+    }
     if (app_ && !failure_ && !loop_.interrupted()) verify();
     if (plan_.cleans_up) loop_.despite_interruption([this] { clean_up(); });
   }
@@ -245,7 +253,7 @@ void Bench::clean_up() {
   connect_timer_.cancel();
   const bool drained = loop_.run_until([this] { return open_ == 0; });
   failure_.reset();
-  if (!drained || !run_stage(BenchStage::kCleanup)) {
+  if (!drained || (may_have_written_ && !run_stage(BenchStage::kCleanup))) {
     const std::string message = "cleanup: keys with the prefix " + plan_.prefix +
                                 " may remain: " + (failure_ ? failure_->context : "interrupted");
     ++result_.errors[message];
@@ -375,10 +383,14 @@ void Bench::on_reply(std::uint32_t id, const BenchReply& reply) {
   --open_;
   const Micros now = clock_micros();
   check_reply(id, reply, now);
+  has_succeeded_ |= reply.is_ok();
+  may_have_written_ |= reply.outcome != Outcome::kFailed;
   if (open_ == 0 && (phase_ == Phase::kStage || phase_ == Phase::kDraining)) loop_.wake();
   if (phase_ == Phase::kStage) {
-    if (!reply.is_ok()) return abort({ErrorCode::kNotFound, std::string(reply.text)});
-    return continue_stage(id);
+    if (reply.is_ok()) return continue_stage(id);
+    const bool is_refused = app_ && reply.outcome == Outcome::kFailed;
+    return abort(
+        {is_refused ? ErrorCode::kMismatch : ErrorCode::kNotFound, std::string(reply.text)});
   }
   Slot& slot = slots_[id];
   if (reply.is_ok() && std::exchange(slot.request.then_update, false)) {

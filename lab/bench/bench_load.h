@@ -20,6 +20,7 @@ namespace capstan::lab {
 // interrupted, the result covers the time until then. A window without a reply is extended.
 // The plan's app replaces `requests`. Its cleanup also follows an interruption or a failed preload.
 //   errors  kNotFound  an endpoint is unreachable, or the preload failed
+//           kMismatch  the server refused the preload of an app
 //           kInvalid   the login was refused
 Result<BenchResult> run_bench(BenchLoop& loop, const BenchPlan& plan, BenchRequests& requests);
 

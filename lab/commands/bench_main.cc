@@ -162,6 +162,9 @@ Result<BenchResult> measure_endpoints(BenchLoop& loop, BenchSettings& settings) 
 int bench_endpoints(const node::Invocation& call, BenchLoop& loop, BenchSettings& settings) {
   const Result<BenchResult> result = measure_endpoints(loop, settings);
   if (!result) {
+    if (result.error().code == ErrorCode::kMismatch) {  // the server refused an app's preload
+      return call.fail(result.error().context, node::kExitNo);
+    }
     const bool denied = result.error().code == ErrorCode::kInvalid;
     return call.fail(result.error().context,
                      denied ? node::kExitNotAllowed : node::kExitUnreachable);

@@ -10,8 +10,9 @@ import tempfile
 from pathlib import Path
 
 from cases import Skip, options
-from cluster import (AP_IN_CP, CP_IN_AP, DEADLINE, assert_equal, case, cluster_case, main,
+from cluster import (AP_IN_CP, CP_IN_AP, DEADLINE, HOST, assert_equal, case, cluster_case, main,
                      wait_until)
+from resp_wire import redis_server
 
 ROOT = Path(__file__).resolve().parents[2]
 REQUESTS = {"sessions": {"GETEX", "SET", "DEL"}, "queue": {"LPUSH", "RPOPLPUSH", "LREM"},
@@ -31,7 +32,7 @@ def a_run_counts_its_requests_and_leaves_other_keys(cluster, placement):
                         "--clients=4", "--inflight=500", "--rate=4000", "--duration=500ms",
                         "--warmup=0s", check=False)
         if (app, placement.mode) == ("kubernetes", "ap"):
-            assert done.returncode != 0 and "AP" in done.stderr, done
+            assert done.returncode == 1 and "AP" in done.stderr, done
             continue
         assert done.returncode == 0, done
         *parts, result = map(json.loads, done.stdout.splitlines())
@@ -146,6 +147,15 @@ def real_peers_pass_the_checks(app):
         assert all(point["memory_mib"] > 0 < point["disk_mib"] for point in run["trend"]), run
     ratio = results["CP"]["per_second"]["median"] / results[label]["per_second"]["median"]
     assert f"{ratio:.2f}" in done.stdout and f"{ratio:.2f}" in page and "<svg" in page
+
+
+@case
+def an_unsuitable_server_is_explained():
+    with redis_server() as port:
+        done = subprocess.run(
+            [options.program, "bench", "--app=kubernetes", f"--endpoints={HOST}:{port}"],
+            capture_output=True, text=True)
+    assert done.returncode != 0 and "requires Capstan in CP mode, or etcd" in done.stderr, done
 
 
 @case
