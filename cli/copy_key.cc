@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "core/util/limits.h"
+#include "net/resp/resp_commands.h"
 
 namespace capstan::node::redis_copy {
 namespace {
@@ -243,6 +244,7 @@ std::optional<std::string> find_obstacle(const Task& task, const Value& value,
       !task.source.is_capstan()) {
     return "a HyperLogLog of Redis uses another hash function";
   }
+  if (value.expiry_ms > net::kExpiryMsMax) return "the expiry time exceeds the limit of 2^51 ms";
   if (!allows(*keyspace, type) && !needs_increment(task, value)) {
     return "the keyspace accepts only the types " + to_text(keyspace->takes());
   }

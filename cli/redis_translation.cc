@@ -94,7 +94,7 @@ bool needs_redis_connection(const std::vector<std::string>& words) {
 std::expected<RedisTranslation, DataError> translate_redis(
     const std::vector<std::string>& words, const std::function<void()>& on_publish) {
   net::Planned plan = plan_of_words(words, on_publish);
-  if (!plan) return std::unexpected(DataError{std::move(plan.error())});
+  if (!plan) return std::unexpected(DataError{plan.error().message()});
   add_type_query(*plan);
   RedisTranslation out{std::move(plan->ask)};
   out.request.in_order = true;

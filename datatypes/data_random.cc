@@ -157,8 +157,8 @@ DataResult drawn(DataStore& store, const Args& args, DataType type, const char* 
   const auto count = args.size() > 3 ? integer(args[3]) : 1;
   if (!count) return error("ERR value is not an integer or out of range");
   if (*count < -kAgainMax) {
-    return error("ERR value is out of range: a negative count can request at most " +
-                 std::to_string(kAgainMax));
+    return limit_error("ERR value is out of range: a negative count can request at most " +
+                       std::to_string(kAgainMax));
   }
   const Elements elements(store, args[1], type);
   if (!elements.usable()) return wrong_type();

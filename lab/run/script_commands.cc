@@ -86,7 +86,7 @@ Status ScriptCommands::add(const std::vector<std::string>& words, Rng& rng, Micr
   if (command->plan == nullptr || blocks) return invalid(needs_key);
   if (!command->fits(words.size())) return invalid("wrong number of arguments");
   auto plan = command->plan({words.begin(), words.end()});
-  if (!plan) return invalid(plan.error());
+  if (!plan) return invalid(plan.error().message());
   CAPSTAN_ASSERT(plan->ask.compare.empty());
   if (plan->ask.success.empty()) return invalid(needs_key);
   for (RequestOp& op : plan->ask.success) {

@@ -55,6 +55,22 @@ struct RespPlan {
 };
 using RespArgs = std::vector<ByteView>;  // the name first
 
+// The largest TTL or Unix time. A deadline therefore stays below kNever of datatypes/expiry.h.
+inline constexpr std::int64_t kExpiryMsMax = std::int64_t{1} << 51;
+
+// The reply to a command that has no plan.
+struct PlanError {
+  PlanError(std::string reply, std::string_view exceeded = {})
+      : text(std::move(reply)), limit(exceeded) {}
+  std::string message() const { return text + std::string(limit); }
+
+  std::string text;
+  // Continues the text if the command exceeds a limit that Redis lacks. The transaction or script
+  // around such a command must apply nothing.
+  std::string_view limit;
+};
+using Planned = std::expected<RespPlan, PlanError>;
+
 // In place of a plan: what the client is told.
 inline std::unexpected<std::string> resp_error(std::string text) {
   return std::unexpected(std::move(text));
@@ -73,7 +89,7 @@ struct RespCommand {
   Kind kind;
   int first_key = 0, last_key = 0, key_step = 0;  // where among the arguments its keys are
   // Null for those of the session itself. An error is what the client is told; nothing is asked.
-  std::expected<RespPlan, std::string> (*plan)(const RespArgs& args) = nullptr;
+  Planned (*plan)(const RespArgs& args) = nullptr;
   // Replaces `plan` while members with release 0.1.0 may have to apply the command.
   decltype(plan) version_1_plan = nullptr;
   // A connection command has a handler instead of a plan.
@@ -92,7 +108,7 @@ struct RespCommand {
   // Set if the plan only passes the arguments to this command, and writes its result.
   const DataCommand* same_as = nullptr;
   // Replaces `plan` in a numbered database (net/resp/resp_database.h), and translates its own keys.
-  std::expected<RespPlan, std::string> (*database_plan)(const RespArgs&, Database) = nullptr;
+  Planned (*database_plan)(const RespArgs&, Database) = nullptr;
 
   bool fits(std::size_t args) const {
     const int count = static_cast<int>(args);

@@ -69,16 +69,22 @@ const Unit* unit_of(ByteView option) {
   return at == std::end(kUnits) ? nullptr : at;
 }
 
+static_assert(2 * kExpiryMsMax <= kNever);
+
 // Milliseconds, as text. `may_be_over`: what lies in the past ends a key at once.
-std::expected<std::string, std::string> to_ms(const Unit& unit, ByteView text, ByteView command,
-                                              bool may_be_over) {
+std::expected<std::string, PlanError> to_ms(const Unit& unit, ByteView text, ByteView command,
+                                            bool may_be_over) {
   const auto number = resp_number(text);
   if (!number) return not_a_number();
-  constexpr std::int64_t kMost = kNever / 2;
-  if ((!may_be_over && *number <= 0) || *number > kMost / unit.ms || *number < -kMost / unit.ms) {
-    return resp_error("ERR invalid expire time in '" + std::string(command) + "' command");
-  }
-  return std::to_string(*number * unit.ms);
+  const auto lies_within = [&](std::int64_t least_ms, std::int64_t most_ms) {
+    return *number >= (may_be_over ? least_ms / unit.ms : 1) && *number <= most_ms / unit.ms;
+  };
+  if (lies_within(-kExpiryMsMax, kExpiryMsMax)) return std::to_string(*number * unit.ms);
+  // Redis refuses only a time that overflows. It adds the current time to a TTL.
+  const bool suits_redis = lies_within(INT64_MIN, INT64_MAX - (unit.from_now ? kExpiryMsMax : 0));
+  return std::unexpected(
+      PlanError("ERR invalid expire time in '" + std::string(command) + "' command",
+                suits_redis ? ": the limit is 2^51 ms, or about 71,000 years" : ""));
 }
 
 // SET key value [option...] and GETEX key [option...]

@@ -9,8 +9,6 @@
 
 namespace capstan::net {
 
-using Planned = std::expected<RespPlan, std::string>;  // or what the client is told
-
 // `args` under another name: the command's own.
 RespPlan data_plan(std::string name, const RespArgs& args);
 

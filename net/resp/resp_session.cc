@@ -192,10 +192,10 @@ void RespSession::run_with_plan(const RespCommand& command, const RespArgs& args
     if (!in_multi()) return run_plan(std::move(*plan), command.kind, standalone);
     return queue(*std::move(plan), command.kind, args, standalone);
   }
-  // As in Redis, an unknown subcommand or one with the wrong arity aborts a transaction. Any other
-  // bad argument fails only its own command, when the transaction runs.
-  if (subcommand_error(args)) return reject(std::move(plan.error()));
-  fail(args, std::move(plan.error()));
+  // A limit aborts a transaction. As in Redis, so does an unknown subcommand or one with the wrong
+  // arity. Any other bad argument fails only its own command, when the transaction runs.
+  if (!plan.error().limit.empty() || subcommand_error(args)) return reject(plan.error().message());
+  fail(args, plan.error().message());
 }
 
 void RespSession::run_local(const RespArgs& args,
@@ -203,8 +203,7 @@ void RespSession::run_local(const RespArgs& args,
   in_multi() ? queue(local_plan(std::move(reply)), Kind::kRead, args) : say(std::move(reply));
 }
 
-std::expected<RespPlan, std::string> RespSession::plan_of(const RespCommand& command,
-                                                          const RespArgs& args) const {
+Planned RespSession::plan_of(const RespCommand& command, const RespArgs& args) const {
   return command.version_1_plan != nullptr && uses_version_1() ? command.version_1_plan(args)
                                                                : database().plan(command, args);
 }
@@ -395,7 +394,7 @@ void RespSession::flush(const RespArgs& args, bool all_databases) {
 
 void RespSession::scan(const RespArgs& args, char type) {
   Planned plan = plan_scan(args, type, context().resp_cursors, database());
-  if (!plan) return fail(args, std::move(plan.error()));
+  if (!plan) return fail(args, plan.error().message());
   in_multi() ? queue(*std::move(plan), Kind::kRead, args) : run_plan(*std::move(plan), Kind::kRead);
 }
 

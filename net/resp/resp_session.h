@@ -128,8 +128,7 @@ class RespSession final : public Session,
   const char* database_error() const;
   // Moves the plan of a script into the database. Returns an error.
   std::optional<std::string> place_script(RespPlan& plan) const;
-  std::expected<RespPlan, std::string> plan_of(const RespCommand& command,
-                                               const RespArgs& args) const;
+  Planned plan_of(const RespCommand& command, const RespArgs& args) const;
   void queue(RespPlan plan, Kind kind, const RespArgs& args, bool standalone = false);
   void run_with_plan(const RespCommand& command, const RespArgs& args);
   // Answers a command that needs no data, or queues its reply in a transaction.

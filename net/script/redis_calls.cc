@@ -95,9 +95,13 @@ void RedisCalls::dispatch(const RespArgs& args, RespWriter& out) {
   out.bulk(std::to_string(host_.now() % kSecond));
 }
 
-void RedisCalls::fail(const std::string& error, RespWriter& out) {
-  if (Database::is_reserved_key_error(error)) host_.abort(Reason::kInvalid, Database::kReservedKey);
-  out.error(error);
+void RedisCalls::fail(const PlanError& error, RespWriter& out) {
+  if (Database::is_reserved_key_error(error.text)) {
+    host_.abort(Reason::kInvalid, Database::kReservedKey);
+  }
+  // The scripts of older log entries must get the error that they got then.
+  if (error.limit.empty() || !host_.version_4()) return out.error(error.text);
+  out.limit_error(error.message());
 }
 
 // Needs no plan, and reuses the memory of the previous command.

@@ -39,7 +39,7 @@ class RedisCalls {
 
  private:
   void dispatch(const RespArgs& args, RespWriter& out);
-  void fail(const std::string& error, RespWriter& out);
+  void fail(const PlanError& error, RespWriter& out);
   void run_data_command(const DataCommand& command, const RespArgs& args, RespWriter& out);
   void execute(RespPlan& plan, RespWriter& out);
   void run_plan(const RespCommand& command, const RespArgs& args, RespWriter& out);

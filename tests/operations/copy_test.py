@@ -252,7 +252,8 @@ def dry_run_lists_what_the_copy_omits(node, mode, limit):
     omitted = [("SET", "", 1), ("SET", "k" * 70_000, 1), ("SET", b"\xff\xffa", 1),
                ("PFADD", "sparse", 1), ("PFADD", "dense", *range(5000)), ("SET", "huge", huge),
                ("RPUSH", "list", *range(200), huge), ("SET", "ap/large", large),
-               ("XADD", "ap/stream", 1, 2, 3), ("SET", "n/text", "01"), ("SADD", "h/set", 1)]
+               ("XADD", "ap/stream", 1, 2, 3), ("SET", "n/text", "01"), ("SADD", "h/set", 1),
+               ("SET", "far", 1, "PXAT", 2**53 - 1)]
     (held if (mode, limit) == ("cp", "4MiB") else omitted).extend([
         ("SET", "large", large), ("XADD", "wide", 1, *["x" * 500_000] * 4)])
     with redis_server() as source:

@@ -52,6 +52,12 @@ def excesses(p):
                                ("65536", [("RW.ADD", p + "rw", long(70 * KIB))])],
         "Register": [("100 siblings", [("MV.SET", p + "siblings", "x")]),
                      ("2^53", [("BOUNDED.ADD", p + "b", 2**52)] * 3)],
+        "TTL or expiry time": [("2^51", [command]) for command in [
+            ("SET", p + "v", 1, "EX", 10**13), ("SET", p + "v", 1, "PXAT", 2**63 - 1),
+            ("PSETEX", p + "v", 2**53 - 1, 1), ("GETEX", p + "large", "EXAT", 10**13),
+            ("PEXPIRE", p + "large", 2**53 - 1), ("EXPIREAT", p + "large", -10**13)]],
+        "Random elements with repetition": [("10000", [(name, p + key, -10_001)]) for name, key in [
+            ("SRANDMEMBER", "set"), ("HRANDFIELD", "fields"), ("ZRANDMEMBER", "scores")]],
         "Redis command": [("1000000", [("SADD", p + "s", *[b""] * 1_000_000)])],
         "Published messages of a `MULTI`": [("1572864", [("PUBLISH", "c", long(MIB))] * 2)],
         "`MULTI`, `MGET`, `MSET`": [("250000", [("MGET", *[p + "k"] * 250_001)]),
