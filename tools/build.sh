@@ -18,7 +18,8 @@ if ! flock -n 9; then
 fi
 
 # ccache stays inside the checkout unless the user already has a cache or names one.
-if [ -z "${CCACHE_DIR:-}" ] && ! [ -d "$(ccache --get-config cache_dir 2>/dev/null)" ]; then
+if [ -z "${CCACHE_DIR:-}" ] &&
+  { [ -n "${CAPSTAN_CACHE:-}" ] || ! [ -d "$(ccache --get-config cache_dir 2>/dev/null)" ]; }; then
   export CCACHE_DIR="${CAPSTAN_CACHE:-$PWD/build}/ccache"
 fi
 
