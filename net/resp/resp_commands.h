@@ -68,6 +68,7 @@ struct PlanError {
   // Continues the text if the command exceeds a limit that Redis lacks. The transaction or script
   // around such a command must apply nothing.
   std::string_view limit;
+  bool names_reserved_key = false;  // see Database::kReservedKey
 };
 using Planned = std::expected<RespPlan, PlanError>;
 

@@ -47,13 +47,15 @@ bool Database::contains(ByteView stored_key) const {
   return number_ == 0U ? !in_database_area(stored_key) : stored_key.starts_with(prefix());
 }
 
-std::optional<std::string> Database::translate(std::string& key) const {
+std::optional<PlanError> Database::translate(std::string& key) const {
   if (contains(key.insert(0, prefix()))) return std::nullopt;
-  return std::string("ERR ") + kReservedKey;
+  PlanError error(std::string("ERR ") + kReservedKey);
+  error.names_reserved_key = true;
+  return error;
 }
 
-std::optional<std::string> Database::translate(TxnRequest& request) const {
-  std::optional<std::string> error;
+std::optional<PlanError> Database::translate(TxnRequest& request) const {
+  std::optional<PlanError> error;
   each_planned_key(request, [&](std::string& key) {
     if (!error) error = translate(key);
   });
@@ -103,7 +105,7 @@ Planned Database::plan(const RespCommand& command, const RespArgs& args) const {
 void Database::translate(Planned& plan) const {
   if (!plan) return;
   if (auto error = translate(plan->ask)) {
-    plan = resp_error(*std::move(error));
+    plan = std::unexpected(*std::move(error));
     return;
   }
   if (std::optional<RespPieces>& pieces = plan->pieces) {  // they name the same keys
@@ -189,8 +191,8 @@ Planned plan_copy(const RespArgs& args, Database database) {
     destination = Database(*number);
   }
   std::string source(args[1]), target(args[2]);
-  if (auto error = database.translate(source)) return resp_error(*std::move(error));
-  if (auto error = destination.translate(target)) return resp_error(*std::move(error));
+  if (auto error = database.translate(source)) return std::unexpected(*std::move(error));
+  if (auto error = destination.translate(target)) return std::unexpected(*std::move(error));
   RespArgs stored{args[0], source, target};
   if (replaces) stored.emplace_back("replace");
   return data_plan("copy", stored);

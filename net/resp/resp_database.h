@@ -29,7 +29,6 @@ class Database {
   static constexpr const char* kReservedKey =
       "refused: keys that begin with __capstan_db/ belong to the numbered databases. Not applied. "
       "Use SELECT";
-  static bool is_reserved_key_error(ByteView error) { return error.ends_with(kReservedKey); }
   // The argument of SELECT.
   static std::expected<std::size_t, std::string> parse(ByteView text);
 
@@ -39,7 +38,7 @@ class Database {
   // The client's name of a key that the database contains.
   ByteView name_of(ByteView stored_key) const { return stored_key.substr(prefix().size()); }
   // Replaces a client's key by the stored key. Returns an error for a reserved name.
-  std::optional<std::string> translate(std::string& key) const;
+  std::optional<PlanError> translate(std::string& key) const;
 
   // For scripts, whose old calls must replay with their old results.
   const RespCommand* find_command(ByteView name) const;
@@ -50,7 +49,7 @@ class Database {
   // False if every key among the arguments is stored under its own name.
   bool may_translate(const RespArgs& args) const;
   // Translates the declared keys of a script. The script itself sees the client's names.
-  std::optional<std::string> translate(TxnRequest& request) const;
+  std::optional<PlanError> translate(TxnRequest& request) const;
   // Removes the prefix from the key names in the result of a data command.
   void translate(ByteView command, DataResult& result) const;
 

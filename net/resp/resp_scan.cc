@@ -52,7 +52,7 @@ Planned plan_scan(const RespArgs& args, char within, RespCursors& cursors, Datab
     data = {{"list", std::max(from, keys.key), std::move(keys.end), limit}};
   } else {
     data = {{"part", std::string(args[1]), std::string(1, within), from, limit}};
-    if (auto error = database.translate(data.args[1])) return resp_error(*std::move(error));
+    if (auto error = database.translate(data.args[1])) return std::unexpected(*std::move(error));
     database = Database();  // elements have no prefix
   }
   TxnRequest txn;

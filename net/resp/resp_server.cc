@@ -525,12 +525,12 @@ void RespSession::block(PopCommand command) {
     return say_error("ERR refused: a blocking command can wait for at most " +
                      std::to_string(kBlockedKeysMax) + " keys");
   }
-  std::optional<std::string> error;
+  std::optional<PlanError> error;
   if (command.destination() != nullptr) error = database().translate(command.after_keys.front());
   for (std::string& key : command.keys) {
     if (!error) error = database().translate(key);
   }
-  if (error) return say_error(*std::move(error));
+  if (error) return say_error(error->text);
   if (const Micros after = context().options.redis_redelivery) command.enable_redelivery(after);
   blocked_slot_ = first_ + pipe_.size();
   // The charge also tells the memory budget that the client waits for the node and is not stalled.

@@ -169,7 +169,7 @@ const char* RespSession::database_error() const {
          "new cluster has formed, or when all members are upgraded. Not applied";
 }
 
-std::optional<std::string> RespSession::place_script(RespPlan& plan) const {
+std::optional<PlanError> RespSession::place_script(RespPlan& plan) const {
   if (auto error = database().translate(plan.ask)) return error;
   auto& script = std::get<DataRequest>(plan.ask.success.front().op);
   if (selected() == 0 || !declared_keys(script).empty()) return std::nullopt;
@@ -192,10 +192,9 @@ void RespSession::run_with_plan(const RespCommand& command, const RespArgs& args
     if (!in_multi()) return run_plan(std::move(*plan), command.kind, standalone);
     return queue(*std::move(plan), command.kind, args, standalone);
   }
-  // A limit aborts a transaction. As in Redis, so does an unknown subcommand or one with the wrong
-  // arity. Any other bad argument fails only its own command, when the transaction runs.
-  if (!plan.error().limit.empty() || subcommand_error(args)) return reject(plan.error().message());
-  fail(args, plan.error().message());
+  // As in Redis, an unknown subcommand or one with the wrong arity aborts a transaction.
+  if (subcommand_error(args)) return reject(plan.error().message());
+  fail(args, plan.error());
 }
 
 void RespSession::run_local(const RespArgs& args,
@@ -284,7 +283,7 @@ void RespSession::watch(const RespArgs& args) {
   all.in_order = true;
   std::vector<std::string> keys;
   for (const ByteView key : std::span(args).subspan(1)) {
-    if (auto error = database().translate(keys.emplace_back(key))) return say_error(*error);
+    if (auto error = database().translate(keys.emplace_back(key))) return say_error(error->text);
     RangeRequest range;
     range.range.key = keys.back();
     range.keys_only = true;
@@ -394,7 +393,7 @@ void RespSession::flush(const RespArgs& args, bool all_databases) {
 
 void RespSession::scan(const RespArgs& args, char type) {
   Planned plan = plan_scan(args, type, context().resp_cursors, database());
-  if (!plan) return fail(args, plan.error().message());
+  if (!plan) return fail(args, plan.error());
   in_multi() ? queue(*std::move(plan), Kind::kRead, args) : run_plan(*std::move(plan), Kind::kRead);
 }
 
@@ -451,7 +450,7 @@ void RespSession::question(std::expected<RespQuestion, std::string> asked) {
 void RespSession::capstan(const RespArgs& args) {
   if (const bool explains = is_word(args[1], "explain"); explains || is_word(args[1], "keyspace")) {
     std::string key(args.back());
-    if (auto error = database().translate(key)) return say_error(*std::move(error));
+    if (auto error = database().translate(key)) return say_error(error->text);
     RespArgs stored = args;
     stored.back() = key;
     return question(explains ? ask_to_explain(stored) : ask_for_keyspace(stored));

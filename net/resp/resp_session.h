@@ -127,7 +127,7 @@ class RespSession final : public Session,
   }
   const char* database_error() const;
   // Moves the plan of a script into the database. Returns an error.
-  std::optional<std::string> place_script(RespPlan& plan) const;
+  std::optional<PlanError> place_script(RespPlan& plan) const;
   Planned plan_of(const RespCommand& command, const RespArgs& args) const;
   void queue(RespPlan plan, Kind kind, const RespArgs& args, bool standalone = false);
   void run_with_plan(const RespCommand& command, const RespArgs& args);
@@ -135,8 +135,12 @@ class RespSession final : public Session,
   void run_local(const RespArgs& args, std::move_only_function<void(RespWriter&)> reply);
   // Replies with an error. In a transaction, only this command fails, at EXEC.
   void fail(const RespArgs& args, std::string text) {
-    if (Database::is_reserved_key_error(text)) return reject(std::move(text));
     run_local(args, [text = std::move(text)](RespWriter& out) { out.error(text); });
+  }
+  // The same, but a refusal that Redis lacks makes the whole transaction fail.
+  void fail(const RespArgs& args, const PlanError& error) {
+    if (error.names_reserved_key || !error.limit.empty()) return reject(error.message());
+    fail(args, error.text);
   }
   // Replies with an error, and makes an open transaction fail.
   void reject(std::string text) {

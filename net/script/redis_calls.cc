@@ -96,9 +96,7 @@ void RedisCalls::dispatch(const RespArgs& args, RespWriter& out) {
 }
 
 void RedisCalls::fail(const PlanError& error, RespWriter& out) {
-  if (Database::is_reserved_key_error(error.text)) {
-    host_.abort(Reason::kInvalid, Database::kReservedKey);
-  }
+  if (error.names_reserved_key) host_.abort(Reason::kInvalid, Database::kReservedKey);
   // The scripts of older log entries must get the error that they got then.
   if (error.limit.empty() || !host_.version_4()) return out.error(error.text);
   out.limit_error(error.message());
