@@ -112,6 +112,8 @@ class Base {
 
   // Whether recent reads have needed the disk. Only then is load() worth its cost.
   bool is_cold() const { return cold_; }
+  // The number of times that the calling thread has waited for a page. It can cost a system call.
+  virtual std::uint64_t page_faults() const { return 0; }
   // Starts to read the next pages that a lookup lacks, and does not wait. Those pages can lead to
   // further ones. Loads complete in order.
   virtual PageLoad load(Space, ByteView /*key*/, Lookup) const { return nullptr; }

@@ -18,6 +18,7 @@
 #include <lmdb.h>
 #include <sys/mman.h>
 #include <sys/random.h>
+#include <sys/resource.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
@@ -116,6 +117,10 @@ class LmdbBase final : public Base {
   Status scan_back(Space space, ByteView from, ByteView to, const Visitor& visit) const override;
   Result<std::unique_ptr<BaseView>> view() const override;
   PageLoad load(Space space, ByteView key, Lookup lookup) const override;
+  std::uint64_t page_faults() const override {
+    rusage usage{};
+    return getrusage(RUSAGE_THREAD, &usage) == 0 ? static_cast<std::uint64_t>(usage.ru_majflt) : 0;
+  }
   void on_loaded(const std::function<void()>& notify) override { lookups_.on_loaded(notify); }
   Status install() override;
   Status drop_staged() override;

@@ -37,7 +37,7 @@ class MemoryBase final : public Base {
   void evict();
   void finish_loads();
   bool is_loading() const { return loading_ != nullptr; }
-  std::uint64_t page_faults() const { return page_faults_; }  // calls of get() for an absent key
+  std::uint64_t page_faults() const override { return page_faults_; }  // gets of absent keys
   PageLoad load(Space space, ByteView key, Lookup lookup) const override;
 
   Result<std::optional<std::string>> get(Space space, ByteView key) const override;

@@ -51,8 +51,10 @@ class RangeScheduler::Stream final : public RangeStream {
     if (!scheduler_.grant_slice(*this)) return std::nullopt;
     read_at_ = ctx_.now.monotonic;
     std::vector<std::size_t> sizes;
+    const std::uint64_t faults = ctx_.base.page_faults();
     std::vector<KeyValue> kvs =
         scheduler_.read_slice(request_, walk_, omits_values_ ? &sizes : nullptr);
+    scheduler_.charge_page_faults(ctx_.base.page_faults() - faults);
     if (walk_.done) start_.known_count = walk_.count;
     return Slice{std::move(kvs), walk_.done, walk_.more, walk_.count, std::move(sizes)};
   }
@@ -120,6 +122,13 @@ std::vector<KeyValue> RangeScheduler::read_slice(const RangeRequest& request, Mv
   return kvs;
 }
 
+void RangeScheduler::charge_page_faults(std::uint64_t faults) {
+  constexpr std::uint64_t kWorkPerFault = 16 << 10;  // the largest credit pays for 256
+  if (faults == 0 || Mutants::on(Mutant::kPageFaultsFree)) return;
+  has_faulted_ = true;
+  credit_ -= std::min(credit_, faults * kWorkPerFault);
+}
+
 bool RangeScheduler::grant_slice(Stream& stream) {
   constexpr std::uint64_t kSlicesResident = 128;  // then the pages read from the base leave memory
   const bool is_due = !slice_granted_ && (waiting_.empty() || waiting_.front() == &stream);
@@ -140,10 +149,19 @@ bool RangeScheduler::grant_slice(Stream& stream) {
 void RangeScheduler::begin_turn() {
   CAPSTAN_ASSERT(waiting_.size() <= streams_.size());
   // Most of the time of a small request is spent outside the table.
-  constexpr std::uint64_t kCreditPerWork = 8, kCreditMax = 4 << 20, kColdCreditMax = 256 << 10;
+  constexpr std::uint64_t kCreditPerWork = 8, kCreditMax = 4 << 20;
+  // Slices from memory are several times faster than this, so their own time earns little.
+  constexpr std::uint64_t kCreditPerMicrosecond = 64;
   const std::uint64_t before = std::exchange(other_work_, ctx_.table.work() - own_work_);
-  credit_ = std::min(kCreditPerWork * (other_work_ - before),
-                     ctx_.table.is_cold() ? kColdCreditMax : kCreditMax);
+  const Micros duration = ctx_.since(std::exchange(turn_began_, ctx_.now.monotonic));
+  credit_ = kCreditPerWork * (other_work_ - before);
+  // The event loop does not sleep while a stream waits.
+  if (!std::exchange(has_faulted_, false) && !waiting_.empty() &&
+      !Mutants::on(Mutant::kOtherGroupsEarnNothing)) {
+    credit_ = std::max(credit_, kCreditPerMicrosecond * static_cast<std::uint64_t>(duration));
+  }
+  const bool is_throttled = Mutants::on(Mutant::kColdRangesThrottled) && ctx_.table.is_cold();
+  credit_ = std::min<std::uint64_t>(credit_, is_throttled ? 4 * kRangeSliceBytes : kCreditMax);
   slice_granted_ = false;
   if (waiting_.empty() || ctx_.installing) return;
   // A stream that did not use its turn goes to the back.

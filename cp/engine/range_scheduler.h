@@ -1,8 +1,10 @@
 // Streams long ranges in slices, each range at one revision.
 //
 // One slice is read per turn, for the stream that has waited longest. A busy member has fewer
-// turns, so the other work of a turn earns the streams a bounded credit for further slices in the
-// next. A turn therefore stays short for any number and length of ranges, and no range starves.
+// turns, so each turn earns the streams a bounded credit for further slices in the next. The credit
+// grows with the other work on this table, or with the duration of a turn that other keyspaces have
+// used. A slice pays for its rows and for each wait for the disk. A turn therefore stays short for
+// any number and length of ranges, and no range starves.
 //
 // A stream protects its revision from the compaction sweep until its client has been idle for a
 // minute. A stream may outlive the scheduler.
@@ -34,6 +36,7 @@ class RangeScheduler {
  private:
   class Stream;
   bool grant_slice(Stream& stream);
+  void charge_page_faults(std::uint64_t faults);
   std::vector<KeyValue> read_slice(const RangeRequest& request, Mvcc::RangeWalk& walk,
                                    std::vector<std::size_t>* value_sizes);
 
@@ -45,6 +48,8 @@ class RangeScheduler {
   std::uint64_t slices_ = 0;
   // In the units of Table::work().
   std::uint64_t own_work_ = 0, other_work_ = 0, credit_ = 0;
+  Micros turn_began_ = 0;
+  bool has_faulted_ = false;  // a slice of this turn has waited for the disk
   std::shared_ptr<char> lifetime_ = std::make_shared<char>();
 };
 

@@ -99,6 +99,9 @@ enum class Mutant {
   kLateHelloReplacesDisk = 136,      // a Hello of a lost disk takes the vote from its successor
   kHandoverWithoutBackoff = 137,     // degraded members pass the leadership on without a pause
   kForwardWithoutBackoff = 138,      // a large Forward is repeated at a constant interval
+  kColdRangesThrottled = 139,        // ranges get less credit on a cold backend, even without waits
+  kPageFaultsFree = 140,             // a turn has any number of waits for the disk
+  kOtherGroupsEarnNothing = 141,     // ranges get one slice per turn beside a busy keyspace
 };
 
 struct Mutants {

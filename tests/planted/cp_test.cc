@@ -13,6 +13,7 @@
 #include "tests/cp/engine/late_snapshot.h"
 #include "tests/cp/engine/lost_writes.h"
 #include "tests/cp/engine/new_witness.h"
+#include "tests/cp/engine/range_credit_scenarios.h"
 #include "tests/cp/engine/replaced_entries.h"
 #include "tests/cp/engine/restored_disks.h"
 #include "tests/cp/raft/returning_disk.h"
@@ -34,6 +35,12 @@ void check_caught(cp::Mutant mutant, const std::function<bool()>& scenario) {
 TEST_CASE("mutants: retries without backoff are caught") {
   check_caught(cp::Mutant::kHandoverWithoutBackoff, handovers_back_off);
   check_caught(cp::Mutant::kForwardWithoutBackoff, large_forward_backs_off);
+}
+
+TEST_CASE("mutants: a wrong share for long ranges is caught") {
+  check_caught(cp::Mutant::kOtherGroupsEarnNothing, busy_turn_earns_slices);
+  check_caught(cp::Mutant::kColdRangesThrottled, reloaded_pages_cost_nothing);
+  check_caught(cp::Mutant::kPageFaultsFree, page_faults_end_a_turn);
 }
 
 TEST_CASE("mutants: a restored majority that does not wait is caught") {

@@ -125,9 +125,13 @@ TEST_CASE("cold pages: neither a load nor the read after it waits for the disk")
 TEST_CASE("cold pages: reads alone find out whether the backend is cold") {
   ColdBackend backend;
   if (!backend.evict(true)) return;
+  const std::uint64_t before = backend.base->page_faults();
   for (int i = 0; i < 1000; ++i) backend.check_get(backend.any_key());
   CHECK(backend.base->is_cold());
+  const std::uint64_t after = backend.base->page_faults();
+  CHECK(after > before + 100);
   for (int i = 0; i < 101'000; ++i) REQUIRE(backend.base->get(Space::kLease, "k"));
+  CHECK(backend.base->page_faults() <= after + 10);  // the program's own pages count too
   CHECK_FALSE(backend.base->is_cold());
 }
 

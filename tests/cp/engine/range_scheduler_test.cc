@@ -10,6 +10,7 @@
 #include <utility>
 
 #include "core/api/range_stream.h"
+#include "tests/cp/engine/range_credit_scenarios.h"
 #include "tests/cp/engine/rig.h"
 
 using namespace capstan;
@@ -220,23 +221,11 @@ TEST_CASE_FIXTURE(test::FollowerRig, "range scheduler: one slice a turn; an idle
   CHECK(reply.range->next().value().error().reason == Reason::kTimeout);
 }
 
-TEST_CASE_FIXTURE(test::FollowerRig, "range scheduler: a busy turn earns a bounded number of slices") {
-  for (int i = 0; i < 300; ++i) {
-    apply(PutRequest{"k" + std::to_string(i), std::string(kRangeSliceBytes, 'v')});
-  }
-  cp::RangeScheduler ranges(ctx);
-  Reply reply;
-  REQUIRE(!ranges.read(all_keys(), [] {}, reply));
-  ranges.begin_turn();
-  const auto slices_after = [&](int puts) {
-    for (int i = 0; i < puts; ++i) apply(PutRequest{"other", "v"});
-    ranges.begin_turn();
-    int slices = 0;
-    while (slices < 100 && reply.range->next()) ++slices;
-    return slices;
-  };
-  CHECK(slices_after(0) == 1);
-  CHECK(slices_after(200) > 4);
-  CHECK(slices_after(20'000) < 70);
-  CHECK(slices_after(0) == 1);  // the slices earn nothing
+TEST_CASE("range scheduler: a busy turn earns a bounded number of slices") {
+  CHECK(test::busy_turn_earns_slices());
+}
+
+TEST_CASE("range scheduler: a slice on a cold backend pays only for its page faults") {
+  CHECK(test::reloaded_pages_cost_nothing());
+  CHECK(test::page_faults_end_a_turn());
 }
