@@ -193,9 +193,9 @@ class Engine final : public capstan::Engine {
   bool filling() const;
   // Of such a copy: what only it had is still to come back.
   bool keeps_back() const;
-  // See Rebuild::set_moved() and Rebuild::postpone().
+  // See Rebuild::set_moved() and Rebuild::await_moved().
   void set_moved_writes(std::map<std::string, VersionVector> moved);
-  void postpone_salvage();
+  void await_moved_writes();
 
   // For oracles in tests: what equal vectors must agree on. `whole` is false while a bucket is
   // ahead of the vector; then the pair says nothing.

@@ -86,7 +86,7 @@ void Engine::set_moved_writes(std::map<std::string, VersionVector> moved) {
   state_->replica.rebuild().set_moved(std::move(moved));
 }
 
-void Engine::postpone_salvage() { state_->replica.rebuild().postpone(); }
+void Engine::await_moved_writes() { state_->replica.rebuild().await_moved(); }
 
 bool Engine::evict_rows(const StoredRows& rows, const VersionVector& taken_along,
                         const VersionVector& orphans, bool deletes) {

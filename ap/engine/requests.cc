@@ -140,7 +140,9 @@ bool Requests::forget_beaten(const data::Removal& removal, const std::string& ma
   table_.scan(Space::kCell, removal.additions, end_of_collection(removal.additions),
               [&](ByteView row, ByteView cell) {
                 if (!removal.wins_over(row)) return true;
-                gone = gone && mutants::removal_early;
+                gone = gone && (mutants::removal_early ||
+                                (is_tombstone(cell) && !mutants::restored_slot_keeps_marker &&
+                                 replica_.is_behind_horizon(row, decode_cell(cell))));
                 if (!is_tombstone(cell)) beaten.emplace_back(row);
                 return beaten.size() < left;
               });

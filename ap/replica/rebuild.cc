@@ -87,16 +87,15 @@ void Rebuild::erase_restored() {
 
 bool Rebuild::has_moved(const std::string& name, const Dot& dot) const {
   const std::string key = key_of_row(name);
-  if (key.empty() || is_element(key) || mutants::moved_write_salvaged) return false;
-  return std::ranges::any_of(moved_, [&](const auto& inner) {
+  if (!moved_ || key.empty() || is_element(key) || mutants::moved_write_salvaged) return false;
+  return std::ranges::any_of(*moved_, [&](const auto& inner) {
     return key.starts_with(inner.first) && inner.second.covers(dot);
   });
 }
 
 void Rebuild::tick() {
-  if (std::exchange(idle_ticks_, std::max(idle_ticks_ - 1, 0)) > 0) return;
   if (!has_salvage_ && has_rows_) erase_restored();
-  if (!has_salvage_ || state_.filling) return;
+  if (!has_salvage_ || state_.filling || (awaits_moved_ && !moved_)) return;
   if (!stability_.synced_with_all() && !mutants::back_early) return;
   for (const auto& [id, peer] : peers_.all()) {
     const Claim* settled = stability_.settled(id);  // null during a membership change

@@ -69,8 +69,8 @@ class Rebuild {
   void end_filling();
   // By key prefix: the writes that an inner keyspace has taken from this store.
   void set_moved(std::map<std::string, VersionVector> moved) { moved_ = std::move(moved); }
-  // Restores nothing until the node has had a whole tick to call set_moved().
-  void postpone() { idle_ticks_ = 2; }
+  // Restores nothing until set_moved() has been called.
+  void await_moved() { awaits_moved_ = true; }
   // Restores a limited number of salvaged rows.
   void tick();
   // WAL replay calls these too.
@@ -102,8 +102,8 @@ class Rebuild {
   LocalWriter& writer_;
   ExpirySealer& sealer_;
   RefillState state_;
-  std::map<std::string, VersionVector> moved_;
-  int idle_ticks_ = 0;
+  std::optional<std::map<std::string, VersionVector>> moved_;
+  bool awaits_moved_ = false;
   bool has_salvage_ = false;
   bool has_rows_ = false;  // salvaged ones, including those that are restored
   mutable std::optional<Actor> has_history_as_;

@@ -371,6 +371,15 @@ void Replica::receive_relayed(MemberId from, Delta delta) {
   if (origin || mutants::late_relay) receive(origin.value_or(from), std::move(delta));
 }
 
+bool Replica::is_behind_horizon(ByteView key, const Cell& cell) const {
+  const auto seen = causal_.context(bucket_of(key));
+  bool is_behind = true;
+  cell.each_dot([&](const Dot& dot) {
+    is_behind = is_behind && (!seen.covers(dot) || (trimmed().covers(dot) && everywhere(dot)));
+  });
+  return is_behind;
+}
+
 void Replica::count_received(const Body& message) {
   journal_.sync_bytes().in += pack(message).size() + kEnvelopeBytes;
 }

@@ -263,6 +263,9 @@ class Replica {
   // Every write that any member accepted before this time, by its own clock, is here.
   Micros complete_until() const { return keeps_back() ? 0 : stability_.complete_until(); }
   bool everywhere(const Dot& dot) const { return stability_.stable().covers(dot); }
+  // Whether a cell would have been garbage-collected, but for the dots of salvaged counter slots.
+  // No version vector may ever cover those (ap/replica/rebuild.h).
+  bool is_behind_horizon(ByteView key, const Cell& cell) const;
   // See Engine.
   void note_changes(bool on) { cells_.track_changes(on); }
   std::set<std::string> take_changed() { return cells_.take_changed(); }

@@ -85,6 +85,7 @@ CAPSTAN_AP_MUTANT(removed_time_spares);  // an expired write returns when a sync
 CAPSTAN_AP_MUTANT(old_copy_renewal_seen);  // an expiry counts an old copy's later renewal as seen
 CAPSTAN_AP_MUTANT(old_copy_write_seen);  // or the writes of its next window
 CAPSTAN_AP_MUTANT(moved_write_salvaged);  // a write that another keyspace has taken is restored
+CAPSTAN_AP_MUTANT(restored_slot_keeps_marker);  // a remove-wins marker is never collected
 CAPSTAN_AP_MUTANT(seal_covers_old_copy);  // a seal takes over the omissions of its expiry time
 CAPSTAN_AP_MUTANT(deletion_covers_old_copy);  // a large delete removes writes that it has not seen
 CAPSTAN_AP_MUTANT(passed_renewal_restores);  // expired elements return in the next window

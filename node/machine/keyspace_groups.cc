@@ -70,7 +70,13 @@ void KeyspaceGroups::end_turn() {
 }
 
 void KeyspaceGroups::move_misrouted() {
-  if (misrouted_) misrouted_->advance(now());
+  if (misrouted_) {
+    misrouted_->inform_salvage();
+    misrouted_->advance(now());
+  }
+  for (auto& [epoch, group] : groups_) {
+    if (group.misrouted) group.misrouted->inform_salvage();
+  }
   for (const KeyspaceRule& rule : log_.keyspaces().rules().all()) {
     const auto group = groups_.find(rule.epoch);
     if (group == groups_.end() || !group->second.misrouted || rule.is_changing()) continue;
@@ -350,6 +356,7 @@ void KeyspaceGroups::begin(Group& group, const KeyspaceRule& rule) {
   group.began = ap::Beginning::found_in(group.store->base());
   group.engine = table_.start(ap_group(rule.epoch), config_of(rule), std::move(group.store)).ap();
   group.misrouted.emplace(log_, *group.engine, rule.prefix, rule.epoch);
+  group.engine->await_moved_writes();
   tell_rules();
   trace(Level::kInfo, "keyspace",
         config_.name + " opened keyspace \"" + rule.prefix + "\" in AP mode, epoch " +

@@ -52,8 +52,7 @@ void KeyspaceLog::end_turn() {
     is_read_ = in_use_ ? knows_rules() : has_cluster_member_list() && lifecycle_.record().founding;
   }
   own_.set_rules_unknown(in_use_ && !is_read_);
-  // Only a leader can tell whether the last cutover was committed.
-  if (in_use_ && since_ && table_.now().monotonic - *since_ < kToldWithin) own_.postpone_salvage();
+  if (in_use_) own_.await_moved_writes();
 }
 
 // The stored list of a new disk may come from the node's flags alone.

@@ -31,8 +31,17 @@ std::optional<std::string> collect_rows(const cp::Keyspaces& keyspaces, const Ke
   return next;
 }
 
+// Only a leader can tell whether the last cutover was committed.
+void MisroutedWrites::inform_salvage() {
+  if (!own_.keeps_back()) return;
+  if (rules_read_.succeeded() || mutants::salvage_trusts_old_rules) {
+    own_.set_moved_writes(moved_writes());
+  } else if (!rules_read_.waits()) {
+    rules_read_.submit(log_, barrier());
+  }
+}
+
 void MisroutedWrites::advance(Micros monotonic) {
-  if (own_.keeps_back()) own_.set_moved_writes(moved_writes());
   const bool has_inner = std::ranges::any_of(log_.keyspaces().rules().all(),
                                              [this](const auto& rule) { return is_inner(rule); });
   if (mutants::misrouted_hidden || !has_inner || own_.busy()) return;
@@ -78,7 +87,7 @@ void MisroutedWrites::scan(Pass& pass, Micros now) {
     if (batch.rows.empty() && !next) continue;
     if (batch.rows.empty()) return;
     pass.found = true;
-    batch.barrier.submit(log_, AlarmRequest{.action = AlarmRequest::Action::kList, .member = {}});
+    batch.barrier.submit(log_, barrier());
     batch_ = std::move(batch);
     return;
   }

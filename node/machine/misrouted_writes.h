@@ -18,6 +18,7 @@
 // - So are reported orphans, because an operator could otherwise apply an increment twice.
 // - A row is deleted only when its record is durable here. The delay between the passes lets the
 //   other members record it too.
+// - A salvage learns which writes have moved only after a linearizable read of the log.
 #pragma once
 
 #include <cstddef>
@@ -46,7 +47,9 @@ class MisroutedWrites {
   MisroutedWrites(cp::Engine& log, ap::Engine& own, std::string prefix, Epoch epoch)
       : log_(log), own_(own), prefix_(std::move(prefix)), epoch_(epoch) {}
 
-  // Call this once per tick, at the end of the turn, while the log is not applying an entry.
+  // Call these once per tick, at the end of the turn, while the log is not applying an entry.
+  // A mode switch waits for a salvage, so inform_salvage() is needed during a switch too.
+  void inform_salvage();
   void advance(Micros monotonic);
 
  private:
@@ -62,6 +65,7 @@ class MisroutedWrites {
     InternalRequests barrier = {};
   };
 
+  static AlarmRequest barrier() { return {.action = AlarmRequest::Action::kList, .member = {}}; }
   bool is_inner(const KeyspaceRule& rule) const;
   bool pass_is_due(Micros now);
   void scan(Pass& pass, Micros now);
@@ -75,6 +79,7 @@ class MisroutedWrites {
   Epoch epoch_;
   std::optional<Pass> pass_;
   std::optional<Batch> batch_;
+  InternalRequests rules_read_;
   Micros last_pass_ = 0;
   bool found_ = false;  // in the last pass
   // Passes are frequent for a while after the rules, the reachable members or the writers changed.

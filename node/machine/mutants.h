@@ -79,7 +79,8 @@ CAPSTAN_NODE_MUTANT(default_level_ignored);    // a node that refuses the defaul
 CAPSTAN_NODE_MUTANT(uncounted_replica_ready);  // so is a replica that counts in no quorum yet
 CAPSTAN_NODE_MUTANT(upgrade_awaits_level);  // a level of a later cluster version keeps it unready
 
-CAPSTAN_NODE_MUTANT(carry_before_claim);  // a switch compares rows with an outdated state
+CAPSTAN_NODE_MUTANT(carry_before_claim);        // a switch compares rows with an outdated state
+CAPSTAN_NODE_MUTANT(salvage_trusts_old_rules);  // a salvage does not wait for the log's leader
 
 // Batches
 CAPSTAN_NODE_MUTANT(batch_read_unconfirmed);  // CP reads run without a read round

@@ -118,6 +118,8 @@ TEST_CASE("mutants: every broken rule of the replica is caught") {
       {&mutants::restored_slot_renamed, copy_of_rebuild_returns},
       {&mutants::restored_slot_renamed, copy_with_original_returns},
       {&mutants::restored_slot_renamed, [] { return delete_meets_original(1); }},
+      {&mutants::restored_slot_keeps_marker,
+       [] { return restored_element_is_removed("rw.rem s x"); }},
       {&mutants::restored_reset_unsent, old_copy_follows_delete},
       {&mutants::restored_reset_unsent, restart_precedes_old_copies},
       {&mutants::salvage_without_ttl, expiry_follows_restored_register},

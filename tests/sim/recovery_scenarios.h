@@ -67,34 +67,56 @@ inline std::string all_backends_are_corrupted() {
   return world.cluster.world.oracle() == "no false alarm" ? "" : "no node raises the alarm";
 }
 
-// Every backend is corrupted `delay` after the leader has moved some keys to a new keyspace.
-inline std::string moved_rows_are_salvaged(Mode mode, Micros delay) {
+struct MovedRows {
+  Mode mode = Mode::kCp;   // of the new keyspace
+  std::string outer = {};  // the AP keyspace that the keys leave
+  Micros delay = 0;        // from the cutover to the corruption
+  Micros election = 0;     // the time after the restart without Raft messages
+};
+
+// Every backend of an AP store is corrupted after the leader has moved some keys to a new keyspace.
+inline std::string moved_rows_are_salvaged(const MovedRows& plan) {
   QuietCluster world(Mode::kAp);
   using enum KeyspaceRequest::Action;
   REQUIRE(world.insist(0, QuietCluster::change(kCreate, "first/", Mode::kCp)));
+  if (!plan.outer.empty()) {
+    REQUIRE(world.insist(0, QuietCluster::change(kCreate, plan.outer, Mode::kAp)));
+    REQUIRE(world.reaches_mode(0, plan.outer, Mode::kAp));
+  }
   world.cluster.wait(3 * kSecond);
-  for (const std::string prefix : {"moved/", "stays/"}) {
+  const std::string moved = plan.outer + "moved/";
+  for (const std::string& prefix : {moved, plan.outer + "stays/"}) {
     REQUIRE(world.insist(0, redis_command({"set", prefix + "string", "v", "px", "1000000"})));
     REQUIRE(world.insist(1, redis_command({"hset", prefix + "hash", "field", "v"})));
     REQUIRE(world.insist(2, redis_command({"incrby", prefix + "counter", "5"})));
   }
   SimNode& leader = world.cluster.node(world.leader());
-  leader.submit(QuietCluster::change(kCreate, "moved/", mode), [](const Reply&) {});
+  leader.submit(QuietCluster::change(kCreate, moved, plan.mode), [](const Reply&) {});
   const auto has_moved = [&] {
-    const KeyspaceRule* rule = leader.machine()->rules().find("moved/");
+    const KeyspaceRule* rule = leader.machine()->rules().find(moved);
     return rule != nullptr && rule->mode == Mode::kCp;  // AP keys pass through the log too
   };
   REQUIRE(world.cluster.within(QuietCluster::kPatience, has_moved, 10));
-  world.cluster.wait(delay);
+  const Epoch store = leader.machine()->rules().find(plan.outer)->epoch;
+  world.cluster.wait(plan.delay);
   for (const auto& node : world.cluster.nodes) node->crash(false);
+  world.cluster.net->drop = [](int, int, const node::PeerMessage& message) {
+    return std::holds_alternative<cp::Message>(message);
+  };
   for (const auto& node : world.cluster.nodes) {
-    REQUIRE(node->damage_base(0));
+    if (plan.outer.empty()) {
+      REQUIRE(node->damage_base(0));
+    } else {
+      node->stores().corrupt_backend(ap_group(store));
+    }
     node->start();
   }
+  world.cluster.wait(plan.election);
+  world.cluster.net->drop = nullptr;
   world.cluster.wait(10 * kSecond);
   REQUIRE(world.cluster.world.oracle() == "");
   for (const char* key : {"moved/string", "moved/counter", "stays/string", "stays/counter"}) {
-    REQUIRE(world.has_key(0, key));
+    REQUIRE(world.has_key(0, plan.outer + key));
   }
   const std::optional<Reply> log = world.insist(0, ConflictsRequest{});
   if (!log) return "the conflict log is unavailable";

@@ -14,9 +14,14 @@ TEST_CASE("recovery: the corruption of every backend raises the alarm") {
 }
 
 TEST_CASE("recovery: a salvage omits the writes that have moved to a keyspace") {
-  for (const Micros delay : {Micros{0}, 50 * kMillisecond}) {
-    CHECK(moved_rows_are_salvaged(Mode::kCp, delay) == "");
-    CHECK(moved_rows_are_salvaged(Mode::kAp, delay) == "");
+  for (const Mode mode : {Mode::kCp, Mode::kAp}) {
+    for (const std::string outer : {"", "outer/"}) {
+      CAPTURE(mode);
+      CAPTURE(outer);
+      CHECK(moved_rows_are_salvaged({mode, outer}) == "");
+      CHECK(moved_rows_are_salvaged({mode, outer, 50 * kMillisecond}) == "");
+      CHECK(moved_rows_are_salvaged({mode, outer, 0, 8 * kSecond}) == "");
+    }
   }
 }
 

@@ -64,6 +64,8 @@ class SimStores final : public node::Stores {
   // Returns false if there is no store.
   bool lose_file();
   void delete_store(GroupId id);
+  // Every row of the backend stays readable.
+  void corrupt_backend(GroupId id) { grounds_.at(id).damage.corrupt_backend(0); }
   // Whether lose_file() has put back an old copy of the store of this epoch.
   bool rolled_back_since(Epoch epoch, Micros time) const;
 

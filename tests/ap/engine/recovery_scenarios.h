@@ -354,6 +354,30 @@ inline std::string delete_meets_original(std::size_t deleter) {
   return problems;
 }
 
+// A restored element of a remove-wins set is removed. Its tombstone stays, and the marker must not.
+inline std::string restored_element_is_removed(const std::string& removal) {
+  EngineWorld world(3);
+  world.run(kSecondTicks);
+  world.cut({{0}, {1, 2}});
+  world.run(kSecondTicks);
+  REQUIRE(redis(world, 0, "rw.add s x") == "1");
+  world.run(2 * kSecondTicks);
+  const auto copy = world.back_up(0);
+  world.crash(0);
+  world.damage(0);
+  world.heal();
+  world.start(0);
+  world.run(5 * kSecondTicks);
+  REQUIRE(redis(world, 1, removal) == "1");
+  world.run(10 * kSecondTicks);
+  if (world.engine(1).expires()) return "the marker stays";
+  world.crash(0);
+  world.restore(0, copy);
+  world.start(0);
+  world.run(10 * kSecondTicks);
+  return redis(world, 1, "rw.has s x") == "0" ? "" : "the original addition returns";
+}
+
 // Two replicas have salvaged the same register.
 inline std::string replicas_restore_one_register() {
   EngineWorld world(3);

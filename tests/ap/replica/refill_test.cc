@@ -417,6 +417,11 @@ TEST_CASE("refill: a delete removes a restored increment and its original") {
   CHECK(delete_meets_original(1) == "");
 }
 
+TEST_CASE("refill: the removal marker of a restored element is garbage-collected") {
+  CHECK(restored_element_is_removed("rw.rem s x") == "");
+  CHECK(restored_element_is_removed("rw.clear s") == "");
+}
+
 TEST_CASE("refill: one of two replicas restores a register that both have salvaged") {
   CHECK(replicas_restore_one_register() == "");
   CHECK(expiry_follows_restored_register() == "");
