@@ -77,6 +77,9 @@ void KeyspaceGroups::move_misrouted() {
   for (auto& [epoch, group] : groups_) {
     if (group.misrouted) group.misrouted->inform_salvage();
   }
+  for (Over& over : over_) {
+    if (over.group.misrouted) over.group.misrouted->inform_salvage();
+  }
   for (const KeyspaceRule& rule : log_.keyspaces().rules().all()) {
     const auto group = groups_.find(rule.epoch);
     if (group == groups_.end() || !group->second.misrouted || rule.is_changing()) continue;

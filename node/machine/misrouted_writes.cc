@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <vector>
 
+#include "ap/gossip/members.h"
 #include "ap/replica/cell.h"
 #include "core/util/limits.h"
 #include "node/machine/mutants.h"
@@ -31,10 +32,12 @@ std::optional<std::string> collect_rows(const cp::Keyspaces& keyspaces, const Ke
   return next;
 }
 
-// Only a leader can tell whether the last cutover was committed.
+// Only a leader can tell whether the last cutover was committed. A leaving member may not
+// belong to the Raft group, and its handover waits for the salvage.
 void MisroutedWrites::inform_salvage() {
   if (!own_.keeps_back()) return;
-  if (rules_read_.succeeded() || mutants::salvage_trusts_old_rules) {
+  const bool is_leaving = own_.members().must_leave() && !mutants::leaving_salvage_waits;
+  if (rules_read_.succeeded() || is_leaving || mutants::salvage_trusts_old_rules) {
     own_.set_moved_writes(moved_writes());
   } else if (!rules_read_.waits()) {
     rules_read_.submit(log_, barrier());

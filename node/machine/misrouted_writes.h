@@ -18,7 +18,8 @@
 // - So are reported orphans, because an operator could otherwise apply an increment twice.
 // - A row is deleted only when its record is durable here. The delay between the passes lets the
 //   other members record it too.
-// - A salvage learns which writes have moved only after a linearizable read of the log.
+// - A salvage learns which writes have moved only after a linearizable read of the log, unless this
+//   member is leaving.
 #pragma once
 
 #include <cstddef>

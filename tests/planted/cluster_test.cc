@@ -358,6 +358,7 @@ TEST_CASE("cluster mutants: users that could not be saved are fetched again") {
 TEST_CASE("cluster mutants: a salvage omits the writes that have moved to a keyspace") {
   check_scenario_catches(ap::mutants::moved_write_salvaged,
                          [] { return moved_rows_are_salvaged({}); });
+  check_scenario_catches(node::mutants::leaving_salvage_waits, leaving_member_salvages);
   for (const std::string outer : {"", "outer/"}) {
     check_scenario_catches(node::mutants::salvage_trusts_old_rules, [&] {
       return moved_rows_are_salvaged({.outer = outer, .election = 8 * kSecond});

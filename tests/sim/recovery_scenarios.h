@@ -118,13 +118,41 @@ inline std::string moved_rows_are_salvaged(const MovedRows& plan) {
   for (const char* key : {"moved/string", "moved/counter", "stays/string", "stays/counter"}) {
     REQUIRE(world.has_key(0, plan.outer + key));
   }
-  const std::optional<Reply> log = world.insist(0, ConflictsRequest{});
-  if (!log) return "the conflict log is unavailable";
+  Request request = request_of(ConflictsRequest{}, kRootUser);
+  request.epoch = store;
+  std::optional<Reply> log;
+  world.cluster.node(0).submit(std::move(request), [&](const Reply& reply) { log = reply; });
+  REQUIRE(world.cluster.within(QuietCluster::kPatience, [&] { return log.has_value(); }));
   std::string listed;
   for (const Conflict& entry : std::get<ConflictsResult>(log->body).conflicts) {
     listed += entry.key + " has lost to " + entry.winner_value + "; ";
   }
   return listed;
+}
+
+// The Raft group is created without a leaving member, which has yet to restore a salvaged write.
+inline std::string leaving_member_salvages() {
+  constexpr int kLeaver = 2;
+  QuietCluster world(Mode::kAp);
+  SimNode& node = world.cluster.node(kLeaver);
+  world.set_links(kLeaver, &Network::block);
+  REQUIRE(world.insist(kLeaver, PutRequest{.key = "a", .value = "v"}));
+  node.crash(false);
+  REQUIRE(node.damage_base(0));
+  world.cluster.net->unblock(0, kLeaver);
+  world.cluster.net->unblock(kLeaver, 0);
+  node.start();
+  world.cluster.wait(kSecond);
+  for (const RequestBody& request :
+       {RequestBody(MemberChangeRequest{MemberChangeRequest::Action::kRemove, node.id()}),
+        RequestBody(QuietCluster::change(KeyspaceRequest::Action::kCreate, "k/", Mode::kCp))}) {
+    world.cluster.node(0).submit(request, [](const Reply&) {});
+    world.cluster.wait(3 * kSecond);
+  }
+  world.cluster.net->unblock(1, kLeaver);
+  world.cluster.net->unblock(kLeaver, 1);
+  if (!world.cluster.within(10 * kSecond, [&] { return !node.running(); })) return "it stays";
+  return world.has_key(0, "a") ? "" : "its write is lost";
 }
 
 inline std::string cluster_version_is_stored_late() {

@@ -25,6 +25,10 @@ TEST_CASE("recovery: a salvage omits the writes that have moved to a keyspace") 
   }
 }
 
+TEST_CASE("recovery: a leaving member outside the Raft group finishes its salvage") {
+  CHECK(leaving_member_salvages() == "");
+}
+
 TEST_CASE("recovery: a node stores the cluster version when its disk has room again") {
   CHECK(cluster_version_is_stored_late() == "");
 }
