@@ -134,10 +134,10 @@ bool RangeScheduler::grant_slice(Stream& stream) {
   const bool is_due = !slice_granted_ && (waiting_.empty() || waiting_.front() == &stream);
   const bool granted =
       (is_due || credit_ >= kRangeSliceBytes) && !ctx_.installing && !ctx_.task.suspended();
+  if (is_due && (granted || !Mutants::on(Mutant::kBlockedRangeLosesPlace))) woken_ = nullptr;
   if (granted) {
     std::erase(waiting_, &stream);
     slice_granted_ |= is_due;
-    if (is_due) woken_ = nullptr;
     if (++slices_ % kSlicesResident == 0) ctx_.base.let_go();
   } else if (std::ranges::find(waiting_, &stream) == waiting_.end()) {
     waiting_.push_back(&stream);
@@ -154,17 +154,18 @@ void RangeScheduler::begin_turn() {
   constexpr std::uint64_t kCreditPerMicrosecond = 64;
   const std::uint64_t before = std::exchange(other_work_, ctx_.table.work() - own_work_);
   const Micros duration = ctx_.since(std::exchange(turn_began_, ctx_.now.monotonic));
-  credit_ = kCreditPerWork * (other_work_ - before);
+  std::uint64_t earned = kCreditPerWork * (other_work_ - before);
   // The event loop does not sleep while a stream waits.
   if (!std::exchange(has_faulted_, false) && !waiting_.empty() &&
       !Mutants::on(Mutant::kOtherGroupsEarnNothing)) {
-    credit_ = std::max(credit_, kCreditPerMicrosecond * static_cast<std::uint64_t>(duration));
+    earned = std::max(earned, kCreditPerMicrosecond * static_cast<std::uint64_t>(duration));
   }
+  if (waiting_.empty() || Mutants::on(Mutant::kBlockedRangeLosesCredit)) credit_ = 0;
   const bool is_throttled = Mutants::on(Mutant::kColdRangesThrottled) && ctx_.table.is_cold();
-  credit_ = std::min<std::uint64_t>(credit_, is_throttled ? 4 * kRangeSliceBytes : kCreditMax);
+  credit_ = std::min(credit_ + earned, is_throttled ? 4 * kRangeSliceBytes : kCreditMax);
   slice_granted_ = false;
   if (waiting_.empty() || ctx_.installing) return;
-  // A stream that did not use its turn goes to the back.
+  // A stream that did not ask in its turn goes to the back.
   if (waiting_.front() == woken_) std::ranges::rotate(waiting_, waiting_.begin() + 1);
   woken_ = waiting_.front();
   for (std::size_t i = 0; i < waiting_.size() && i <= credit_ / kRangeSliceBytes; ++i) {

@@ -6,6 +6,9 @@
 // used. A slice pays for its rows and for each wait for the disk. A turn therefore stays short for
 // any number and length of ranges, and no range starves.
 //
+// No slice is read while a long command is suspended. The streams keep their order and their credit
+// until it has ended.
+//
 // A stream protects its revision from the compaction sweep until its client has been idle for a
 // minute. A stream may outlive the scheduler.
 #pragma once

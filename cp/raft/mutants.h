@@ -102,6 +102,8 @@ enum class Mutant {
   kColdRangesThrottled = 139,        // ranges get less credit on a cold backend, even without waits
   kPageFaultsFree = 140,             // a turn has any number of waits for the disk
   kOtherGroupsEarnNothing = 141,     // ranges get one slice per turn beside a busy keyspace
+  kBlockedRangeLosesPlace = 142,     // a range goes to the back of the queue during a long command
+  kBlockedRangeLosesCredit = 143,    // ranges earn nothing during a long command
 };
 
 struct Mutants {

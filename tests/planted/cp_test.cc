@@ -41,6 +41,8 @@ TEST_CASE("mutants: a wrong share for long ranges is caught") {
   check_caught(cp::Mutant::kOtherGroupsEarnNothing, busy_turn_earns_slices);
   check_caught(cp::Mutant::kColdRangesThrottled, reloaded_pages_cost_nothing);
   check_caught(cp::Mutant::kPageFaultsFree, page_faults_end_a_turn);
+  check_caught(cp::Mutant::kBlockedRangeLosesPlace, ranges_keep_their_place);
+  check_caught(cp::Mutant::kBlockedRangeLosesCredit, ranges_keep_their_credit);
 }
 
 TEST_CASE("mutants: a restored majority that does not wait is caught") {

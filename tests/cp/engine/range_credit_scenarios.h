@@ -3,8 +3,13 @@
 
 #include <doctest/doctest.h>
 
+#include <algorithm>
+#include <array>
+#include <cstddef>
 #include <cstdint>
 #include <string>
+#include <utility>
+#include <vector>
 
 #include "core/api/range_stream.h"
 #include "cp/engine/range_scheduler.h"
@@ -78,5 +83,41 @@ inline bool page_faults_end_a_turn() {
   const std::uint64_t faults = range.base.page_faults() - before;
   return faults < 350 && range.slices_after(0, kSecond) == 1;
 }
+
+// Four clients read while long commands run in turn, each for `turns` turns of `duration`. Returns
+// the number of slices of the slowest client after eight commands.
+inline int slices_between_commands(int turns, Micros duration) {
+  LongRange rig;
+  std::array<Reply, 4> replies;
+  std::array<int, 4> slices{};
+  std::vector<std::size_t> woken;
+  for (std::size_t i = 0; i < replies.size(); ++i) {
+    const auto wake = [&woken, i] { woken.push_back(i); };
+    REQUIRE(!rig.ranges.read(RangeRequest{.range = {"k", "l"}}, wake, replies[i]));
+    wake();
+  }
+  const auto run_turn = [&] {
+    rig.pass(duration);
+    rig.ranges.begin_turn();
+    for (const std::size_t i : std::exchange(woken, {})) {
+      while (replies[i].range->next()) ++slices[i];
+    }
+  };
+  for (int command = 0; command < 8; ++command) {
+    REQUIRE(!rig.ctx.task.start([] { SlicedTask::count_work(SlicedTask::kSliceWork); }));
+    for (int turn = 0; turn < turns; ++turn) run_turn();
+    rig.ctx.task.finish();
+    run_turn();
+  }
+  return std::ranges::min(slices);
+}
+
+inline bool ranges_keep_their_place() {
+  return std::ranges::all_of(std::array{1, 2, 3, 7},
+                             [](int turns) { return slices_between_commands(turns, 0) == 2; });
+}
+
+// Each command takes 20 ms, which is the credit for 15 slices.
+inline bool ranges_keep_their_credit() { return slices_between_commands(100, 200) > 20; }
 
 }  // namespace capstan::test

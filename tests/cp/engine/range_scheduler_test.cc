@@ -229,3 +229,8 @@ TEST_CASE("range scheduler: a slice on a cold backend pays only for its page fau
   CHECK(test::reloaded_pages_cost_nothing());
   CHECK(test::page_faults_end_a_turn());
 }
+
+TEST_CASE("range scheduler: ranges share the turns between long commands") {
+  CHECK(test::ranges_keep_their_place());
+  CHECK(test::ranges_keep_their_credit());
+}
