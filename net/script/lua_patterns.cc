@@ -96,6 +96,9 @@ class Pattern {
     ByteSet set = {};
     ByteView operand = {};           // the quantifier, the brackets or the capture's digit
     std::size_t at = 0, length = 0;  // in the current attempt
+
+    // A comparison of views can call memcmp(), which is too slow for the backtracking loop.
+    bool has_quantifier(char sign) const { return !operand.empty() && operand[0] == sign; }
   };
   struct Capture {
     std::size_t open, close = 0;  // items
@@ -188,7 +191,7 @@ class Pattern {
     return true;
   }
   static std::size_t shortest(const Item& item) {
-    return item.operand.empty() || item.operand == "+" ? 1 : 0;
+    return item.operand.empty() || item.has_quantifier('+') ? 1 : 0;
   }
 
   // Sets the item's preferred length.
@@ -219,14 +222,14 @@ class Pattern {
       case Kind::kBytes:
         break;
     }
-    const bool repeats = item.operand == "*" || item.operand == "+";
-    for (bool more = item.operand != "-"; more;) more = extend(item) && repeats;
+    const bool repeats = item.has_quantifier('*') || item.has_quantifier('+');
+    for (bool more = !item.has_quantifier('-'); more;) more = extend(item) && repeats;
     return item.length >= shortest(item);
   }
 
   bool next_choice(Item& item) const {
     if (item.kind != Kind::kBytes) return false;
-    if (item.operand == "-") return extend(item);
+    if (item.has_quantifier('-')) return extend(item);
     return item.length-- > shortest(item);
   }
 

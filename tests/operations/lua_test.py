@@ -7,7 +7,7 @@ import time
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing
 
-from cluster import (AP_IN_CP, CP_IN_AP, DEADLINE, DEFAULT_AP, DEFAULT_CP, PLACEMENTS, Cluster,
+from cluster import (AP_IN_CP, CP_IN_AP, DEFAULT_AP, DEFAULT_CP, PLACEMENTS, Cluster,
                      assert_equal, cluster_case, eventually_equal, main, node_case, wait_until)
 from lua_samples import COMMON, CORRECTED, EXCESSIVE, VARIABLE
 from lua_support import allow_writes, assert_error, comparing, evaluate
@@ -120,9 +120,7 @@ def long_scripts_cause_no_election(cluster):
     leader = cluster.leader()
     term = leader.status()["term"]
     leader.pipeline([("EVAL", "for i = 1, 1e5 do end", 0)] * 1500, check=False)
-    runaways = [("EVAL", script, 0) for _, script in EXCESSIVE[:5]]
-    # They share one log entry, so the first reply follows the last script.
-    leader.pipeline(runaways, check=False, timeout=len(runaways) * DEADLINE)
+    leader.pipeline([("EVAL", script, 0) for _, script in EXCESSIVE[:5]], check=False)
     for node in cluster.nodes:
         wait_until(lambda: node.redis("SET", "k", "v"), "the scripts to end")
         assert_equal(node.status()["term"], term)
