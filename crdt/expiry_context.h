@@ -78,6 +78,16 @@ class ExpiryContext {
   void meet(const ExpiryContext& other) {
     keep(other, [&](const Dot& dot) { return covers(dot) && other.covers(dot); });
   }
+  // Removes `dot` and the later writes of its node.
+  void end_before(const Dot& dot) {
+    if (!covers(dot)) return;
+    VersionVector kept;
+    for (const auto& [actor, last] : entries_.entries()) {
+      if (actor.node != dot.actor.node || actor < dot.actor) kept.raise(actor, last);
+    }
+    if (dot.sequence.value > 1) kept.raise(dot.actor, {dot.sequence.value - 1});
+    entries_ = std::move(kept);
+  }
   const VersionVector& entries() const { return entries_; }
   friend bool operator==(const ExpiryContext&, const ExpiryContext&) = default;
 

@@ -39,7 +39,10 @@ void ReplicaData::give(const std::string& key, std::int64_t ms, std::int64_t lea
   if (lease == 0 && !is_element(key) && replica_.cluster_version() >= ClusterVersion::k2) {
     if (!moment.content || cell->counter.live()) {
       moment.seen = replica_.shown_context();
-      if (cell) moment.totals = cell->counter;
+      if (cell && !moment.continues && replica_.whole()) {
+        moment.expired = expired_writes(table_, key, *cell, replaced);
+      }
+      if (cell) moment.totals = moment.expired ? cell->visible_counter() : cell->counter;
     }
     for (const Moment& old : replaced) {
       // A write that keeps the TTL sets the same time again for its new register.

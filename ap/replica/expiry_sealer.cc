@@ -153,7 +153,8 @@ void ExpirySealer::prepare(const std::string& key, const Arrival& arrival,
       incoming->open() ? context_of(sender) : incoming->seen.value_or(ExpiryContext());
   const bool has_unseen = has_writes_outside(cells_.table(), key, seen);
   // A sync can bring the contents later than their expiry time.
-  if (incoming->open() && (has_unseen || (is_sync && !incoming->content))) {
+  const bool is_followed = local && local->follows(*incoming);
+  if (incoming->open() && (has_unseen || is_followed || (is_sync && !incoming->content))) {
     learned_late_.emplace_back(key, *incoming).second.seen = seen;
   }
   if (has_unseen && !hidden) notice(key, SealNotice::kUrgent);
@@ -199,9 +200,13 @@ void ExpirySealer::seal_late(const std::string& key, Moment time) {
 }
 
 void ExpirySealer::outlast(const std::string& key, Moment time) {
-  if (options_.cluster_version() < ClusterVersion::k4 || !is_sealable(key) || time.content ||
-      !time.seen || time.ms > now_ms() || mutants::late_time_outlasted) {
+  if (options_.cluster_version() < ClusterVersion::k4 || !is_sealable(key) || !time.seen ||
+      time.ms > now_ms() || mutants::late_time_outlasted) {
     return;
+  }
+  if (time.content) {
+    const std::optional<Moment> latest = latest_expiry(applicable_moments(cells_.table(), key));
+    if (!latest || !latest->follows(time)) return;
   }
   time.state = Moment::State::kSealed;
   notices_.unstored.emplace_back(key, std::move(time));

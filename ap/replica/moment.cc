@@ -9,7 +9,8 @@
 //              128 it was set at quorum),
 //              [flag 4: dot of its register], [flag 8: dot of the register that first had the TTL],
 //              [flag 16: vector of the writes seen (crdt/expiry_context.h)],
-//              [flag 32: counter of the key, as seen]
+//              [flag 32: counter of the key, as seen],
+//              [from cluster version 4, if bytes remain: vector of the writes that had expired]
 //
 // From cluster version 4, the time of a lease itself has its ID, a vector and no dot.
 // `crdt/expiry_register.h` defines sealed and deleted expiry times. A deleted one sorts as time 0.
@@ -103,6 +104,7 @@ std::string encode_moment(const Moment& moment) {
   if (moment.origin) put_dot(out, moment.origin);
   if (moment.seen) put_vector(out, moment.seen->entries());
   if (extended && !moment.totals.empty()) put_counter(out, moment.totals);
+  if (extended && moment.expired) put_vector(out, moment.expired->entries());
   return out;
 }
 
@@ -125,6 +127,7 @@ Moment decode_moment(ByteView bytes) {
   if ((flags & kMomentOrigin) != 0) moment.origin = read_dot(in);
   if ((flags & kMomentSeen) != 0) moment.seen.emplace(read_vector(in));
   if ((flags & kMomentTotals) != 0) moment.totals = read_counter(in);
+  if (in.left() > 0) moment.expired.emplace(read_vector(in));
   return moment;
 }
 
@@ -170,6 +173,40 @@ bool has_survivors(const Table& table, const std::string& key, const std::vector
   return may_have_cell(table, key, kSearchedCellsMax, [&](const Cell& cell, bool is_key) {
     return !is_whole(sealed_part(times, cell, is_key), cell);
   });
+}
+
+// Every expiry and restoration also writes to the key's own row. A result therefore holds until
+// that row changes, and a sliding TTL does not read the elements each time.
+std::optional<ExpiryContext> expired_writes(const Table& table, const std::string& key,
+                                            const Cell& own, const std::vector<Moment>& replaced) {
+  if (own.siblings.empty() || mutants::next_window_saves_restored) return std::nullopt;
+  std::optional<ExpiryContext> expired;
+  const auto add = [&](const ExpiryContext& more) {
+    if (!expired) expired = more;
+    expired->join(more);
+  };
+  for (const Moment& time : replaced) {
+    if (!time.expired || !time.seen) continue;
+    const auto is_known = [&](const Sibling& one) { return time.seen->covers(one.dot); };
+    if (std::ranges::all_of(own.siblings.all(), is_known)) return time.expired;
+    add(*time.expired);
+  }
+  for (const Sibling& one : own.siblings.all()) {
+    if (one.value) add(decode_mark(*one.value).seen);
+  }
+  if (!expired || mutants::held_write_counts_expired) return expired;
+  const auto exclude = [&](const Cell& cell) {
+    const CellPart held = visible_part(cell);
+    if (held.has_register) expired->end_before(cell.tag.dot);
+    for (const CounterSlot& slot : held.counter.slots()) expired->end_before(slot.dot());
+    return !expired->entries().entries().empty();
+  };
+  exclude(own);
+  for (const std::string& collection : live_collections(table, key)) {
+    table.scan_live_cells(collection, end_of_collection(collection), is_tombstone,
+                          [&](ByteView, ByteView bytes) { return exclude(decode_cell(bytes)); });
+  }
+  return expired;
 }
 
 std::int64_t lost_deadline(ByteView key, const Cell& loser, const Cell& expiry_row) {

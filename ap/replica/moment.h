@@ -46,6 +46,10 @@ bool has_writes_outside(const Table& table, const std::string& key, const Expiry
 // Whether the seals among `times` leave anything of `key`. A large collection is not searched, and
 // the answer for it is true.
 bool has_survivors(const Table& table, const std::string& key, const std::vector<Moment>& times);
+// Moment::expired for a time that replaces `replaced` now. It covers no visible write of `key`.
+// `own` is the key's own cell. No sync may be half merged.
+std::optional<ExpiryContext> expired_writes(const Table& table, const std::string& key,
+                                            const Cell& own, const std::vector<Moment>& replaced);
 // Whether a PERSIST applies to contents of `key`. It must stay stored, because a member that loses
 // data, or a removed member's last writes, can bring the earlier deadline back at any time.
 bool is_persisted(const Table& table, const std::string& key);

@@ -88,6 +88,8 @@ CAPSTAN_AP_MUTANT(moved_write_salvaged);  // a write that another keyspace has t
 CAPSTAN_AP_MUTANT(restored_slot_keeps_marker);  // a remove-wins marker is never collected
 CAPSTAN_AP_MUTANT(seal_covers_old_copy);  // a seal takes over the omissions of its expiry time
 CAPSTAN_AP_MUTANT(deletion_covers_old_copy);  // a large delete removes writes that it has not seen
+CAPSTAN_AP_MUTANT(next_window_saves_restored);  // a TTL keeps elements that its node had expired
+CAPSTAN_AP_MUTANT(held_write_counts_expired);  // a TTL does not keep the survivors of an expiry
 CAPSTAN_AP_MUTANT(passed_renewal_restores);  // expired elements return in the next window
 CAPSTAN_AP_MUTANT(lower_incarnation_seen);  // a renewal counts an old copy's later expiry as seen
 CAPSTAN_AP_MUTANT(next_window_overrules);  // a TTL that was set after an expiry undoes it

@@ -171,6 +171,16 @@ TEST_CASE("expiry context: the join is commutative, associative and idempotent, 
     CHECK((join(a, a) == a));
     const Dot dot = random_dot();
     CHECK(join(a, b).covers(dot) == (a.covers(dot) || b.covers(dot)));
+    const Dot end = random_dot();
+    ExpiryContext cut = a;
+    cut.end_before(end);
+    if (a.covers(end) && dot.actor.node == end.actor.node && !(dot < end)) {
+      CHECK(!cut.covers(dot));
+    } else if (end.sequence.value > 1) {
+      CHECK(cut.covers(dot) == a.covers(dot));
+    } else {
+      CHECK(cut.covers(dot) <= a.covers(dot));
+    }
   }
 }
 

@@ -9,6 +9,7 @@
 #include "ap/engine/mutants.h"
 #include "ap/engine/stop_handover.h"
 #include "tests/ap/engine/late_write_scenarios.h"
+#include "tests/ap/engine/next_window_scenarios.h"
 #include "tests/ap/engine/recovery_scenarios.h"
 #include "tests/ap/engine/removals.h"
 #include "tests/ap/engine/renewal_scenarios.h"
@@ -158,6 +159,8 @@ TEST_CASE("mutants: every broken rule of the replica is caught") {
       {&mutants::seal_covers_old_copy, old_copy_meets_seal},
       {&mutants::deletion_covers_old_copy, old_copy_meets_large_delete},
       {&mutants::passed_renewal_restores, expiry_meets_passed_renewal},
+      {&mutants::next_window_saves_restored, [] { return NextWindowRun().problem(); }},
+      {&mutants::held_write_counts_expired, survivor_is_renewed_in_next_window},
       {&mutants::lower_incarnation_seen, old_copy_expires_in_lower_incarnation},
       {&mutants::awaited_key_unsealed, write_follows_awaited_renewal},
       {&mutants::answer_stays_unanswered, two_new_windows_meet},

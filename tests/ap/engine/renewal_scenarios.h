@@ -603,16 +603,18 @@ inline std::string expiry_meets_passed_renewal() {
     std::string fill = "sadd s";
     for (int member = 0; member < size; ++member) fill += " old" + std::to_string(member);
     redis(world, 0, fill + "; expire s 1");
+    redis(world, 2, "hincrby h n 100; expire h 1");  // both windows add to one total
     world.run(50);
     world.cut({{0, 2}, {1}});
     world.exhaust_wal(2, true);
-    redis(world, 0, "pexpire s 700");
+    redis(world, 0, "pexpire s 700; pexpire h 700");
     world.run(72);
-    redis(world, 2, "srem s absent; set other v");
-    redis(world, 2, "sadd s new; expire s 3600");
+    redis(world, 2, "srem s absent; hdel h absent; set other v");
+    redis(world, 2, "sadd s new; expire s 3600; hincrby h n 1; expire h 3600");
     world.run(5);
     world.exhaust_wal(2, false);
-    if (std::string wrong = expect_everywhere(world, "scard s", "1"); !wrong.empty()) return wrong;
+    std::string wrong = expect_everywhere(world, "scard s; hget h n", "1; 1");
+    if (!wrong.empty()) return wrong;
   }
   return "";
 }

@@ -11,6 +11,7 @@
 
 #include "ap/engine/reclaimer.h"
 #include "core/util/random.h"
+#include "tests/ap/engine/next_window_scenarios.h"
 #include "tests/ap/engine/renewal_scenarios.h"
 #include "tests/support/asked.h"
 
@@ -211,6 +212,61 @@ TEST_CASE("ap renewal: every type keeps its contents, and an unrenewed key start
 TEST_CASE("renewal: a collection that is filled again after its deadline stays visible") {
   for (const int members : {10, 300, 600, 2500})
     CHECK(expired_collection_is_refilled(members) == "");
+}
+
+TEST_CASE("ap renewal: the TTL of the next window keeps only what its node holds") {
+  using enum NextWindowRun::FirstToMerge;
+  std::vector<RenewedType> types = renewed_types();
+  std::erase_if(types, [](const RenewedType& type) { return type.write.empty(); });
+  types.push_back({"set @ 5", "incrby @ 10", "get @"});
+  types.push_back({"set @ text", "sadd @ a", "type @; smembers @"});
+  types.push_back({"sadd @ a", "hset @ f v", "type @; hgetall @"});
+  RenewedType& large = types.emplace_back("sadd @", "sadd @", "scard @");
+  for (int member = 0; member < 1500; ++member) {
+    large.create += " " + std::to_string(member);
+    large.write += " " + std::to_string(member + 1000);
+  }
+  for (const RenewedType& type : types) {
+    for (const std::size_t creator : {0UZ, 2UZ}) {
+      for (const auto first : {kRenewingNode, kExpiringNode, kBoth}) {
+        for (const std::string ttl : {"expire s 3600", "expire s 60; persist s"}) {
+          INFO(type.create.substr(0, 50), " on ", creator, "; ", ttl, "; ", first);
+          const NextWindowRun run{on_key(type.create, "s"),
+                                  on_key(type.write, "s"),
+                                  on_key(type.read, "s"),
+                                  creator,
+                                  first,
+                                  ttl};
+          // A field stores one total for the increments of a node (docs/consistency.md).
+          const bool shares_total = creator == 2 && type.write.contains("hincrby");
+          CHECK(run.problem() == (shares_total ? "a node reads n 7 seen 1" : ""));
+        }
+      }
+    }
+  }
+  CHECK(survivor_is_renewed_in_next_window() == "");
+}
+
+TEST_CASE("ap renewal: the later of two TTLs applies to the old and the new window") {
+  for (const RenewedType& type : renewed_types()) {
+    if (type.write.empty()) continue;
+    for (const auto& [renewal, next] : {std::pair("8", "30"), std::pair("30", "8")}) {
+      INFO(type.create, "; ", renewal);
+      EngineWorld world(3), model(1);
+      const std::string read = on_key(type.read, "s"), absent = redis(model, 0, read);
+      redis(model, 0, on_key(type.create + "; " + type.write, "s"));
+      redis(world, 0, on_key(type.create, "s") + "; expire s 1");
+      world.run(50);
+      world.cut({{0, 1}, {2}});
+      redis(world, 0, std::string("expire s ") + renewal);
+      world.run(kSecondTicks);
+      redis(world, 2, on_key(type.write, "s") + "; expire s " + next);
+      world.heal();
+      world.run(25 * kSecondTicks);
+      CHECK(sorted_words(redis(world, 2, read)) == sorted_words(redis(model, 0, read)));
+      CHECK(expect_everywhere(world, read, absent) == "");
+    }
+  }
 }
 
 TEST_CASE("ap renewal: directed scenarios") {
