@@ -45,7 +45,8 @@ void Handover::tick(const KeyspaceGroups& keyspaces) {
 }
 
 bool Handover::leave_groups(const KeyspaceGroups& keyspaces) {
-  bool done = !keyspaces.owes_conflicts();
+  // See MisroutedWrites::must_read_rules() for the second condition.
+  bool done = !keyspaces.owes_conflicts() && groups_.log()->keeps_keyspaces();
   for (const KeyspaceRule& rule : groups_.rules().all()) {
     const bool owes_orphans = std::ranges::find(rule.without, config_.self) != rule.without.end();
     if (rule.fenced || rule.leaving || owes_orphans) {

@@ -32,12 +32,20 @@ std::optional<std::string> collect_rows(const cp::Keyspaces& keyspaces, const Ke
   return next;
 }
 
-// Only a leader can tell whether the last cutover was committed. A leaving member may not
-// belong to the Raft group, and its handover waits for the salvage.
+// A leaving member may be outside the Raft group, where no read succeeds. It stores the fence of a
+// switch before the cutover, and stays in the group until it has stored the end of that fence.
+bool MisroutedWrites::must_read_rules() const {
+  if (mutants::salvage_trusts_old_rules) return false;
+  if (!own_.members().must_leave() || mutants::leaving_salvage_waits) return true;
+  const bool is_fenced = std::ranges::any_of(log_.keyspaces().rules().all(), &KeyspaceRule::fenced);
+  return (is_fenced || !log_.knows_keyspaces()) && !mutants::leaving_salvage_ignores_fence &&
+         log_.raft().config().is_member(log_.raft().self());
+}
+
+// Only a leader can tell whether the last cutover was committed.
 void MisroutedWrites::inform_salvage() {
   if (!own_.keeps_back()) return;
-  const bool is_leaving = own_.members().must_leave() && !mutants::leaving_salvage_waits;
-  if (rules_read_.succeeded() || is_leaving || mutants::salvage_trusts_old_rules) {
+  if (rules_read_.succeeded() || !must_read_rules()) {
     own_.set_moved_writes(moved_writes());
   } else if (!rules_read_.waits()) {
     rules_read_.submit(log_, barrier());

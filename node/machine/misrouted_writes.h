@@ -19,7 +19,7 @@
 // - A row is deleted only when its record is durable here. The delay between the passes lets the
 //   other members record it too.
 // - A salvage learns which writes have moved only after a linearizable read of the log, unless this
-//   member is leaving.
+//   member is leaving and knows the result of every switch that it has taken part in.
 #pragma once
 
 #include <cstddef>
@@ -67,6 +67,7 @@ class MisroutedWrites {
   };
 
   static AlarmRequest barrier() { return {.action = AlarmRequest::Action::kList, .member = {}}; }
+  bool must_read_rules() const;
   bool is_inner(const KeyspaceRule& rule) const;
   bool pass_is_due(Micros now);
   void scan(Pass& pass, Micros now);

@@ -82,6 +82,7 @@ CAPSTAN_NODE_MUTANT(upgrade_awaits_level);  // a level of a later cluster versio
 CAPSTAN_NODE_MUTANT(carry_before_claim);        // a switch compares rows with an outdated state
 CAPSTAN_NODE_MUTANT(salvage_trusts_old_rules);  // a salvage does not wait for the log's leader
 CAPSTAN_NODE_MUTANT(leaving_salvage_waits);     // it waits although it is outside the log
+CAPSTAN_NODE_MUTANT(leaving_salvage_ignores_fence);  // it never waits if its member is leaving
 
 // Batches
 CAPSTAN_NODE_MUTANT(batch_read_unconfirmed);  // CP reads run without a read round

@@ -359,6 +359,10 @@ TEST_CASE("cluster mutants: a salvage omits the writes that have moved to a keys
   check_scenario_catches(ap::mutants::moved_write_salvaged,
                          [] { return moved_rows_are_salvaged({}); });
   check_scenario_catches(node::mutants::leaving_salvage_waits, leaving_member_salvages);
+  check_scenario_catches(node::mutants::leaving_salvage_ignores_fence, [] {
+    return moved_rows_are_salvaged({.election = 8 * kSecond, .removes = 1}) +
+           moved_rows_are_salvaged({.election = 8 * kSecond, .removes = 2});
+  });
   for (const std::string outer : {"", "outer/"}) {
     check_scenario_catches(node::mutants::salvage_trusts_old_rules, [&] {
       return moved_rows_are_salvaged({.outer = outer, .election = 8 * kSecond});

@@ -71,7 +71,8 @@ struct MovedRows {
   Mode mode = Mode::kCp;   // of the new keyspace
   std::string outer = {};  // the AP keyspace that the keys leave
   Micros delay = 0;        // from the cutover to the corruption
-  Micros election = 0;     // the time after the restart without Raft messages
+  Micros election = 0;     // the time after the restart without a Raft leader
+  int removes = 0;         // the first or the second follower, during that time
 };
 
 // Every backend of an AP store is corrupted after the leader has moved some keys to a new keyspace.
@@ -91,6 +92,8 @@ inline std::string moved_rows_are_salvaged(const MovedRows& plan) {
     REQUIRE(world.insist(2, redis_command({"incrby", prefix + "counter", "5"})));
   }
   SimNode& leader = world.cluster.node(world.leader());
+  const int stays = world.leader();
+  SimNode& follower = world.cluster.node((stays + plan.removes) % 3);
   leader.submit(QuietCluster::change(kCreate, moved, plan.mode), [](const Reply&) {});
   const auto has_moved = [&] {
     const KeyspaceRule* rule = leader.machine()->rules().find(moved);
@@ -101,7 +104,8 @@ inline std::string moved_rows_are_salvaged(const MovedRows& plan) {
   world.cluster.wait(plan.delay);
   for (const auto& node : world.cluster.nodes) node->crash(false);
   world.cluster.net->drop = [](int, int, const node::PeerMessage& message) {
-    return std::holds_alternative<cp::Message>(message);
+    const auto* raft = std::get_if<cp::Message>(&message);
+    return raft != nullptr && !std::holds_alternative<cp::Hello>(raft->body);
   };
   for (const auto& node : world.cluster.nodes) {
     if (plan.outer.empty()) {
@@ -111,17 +115,23 @@ inline std::string moved_rows_are_salvaged(const MovedRows& plan) {
     }
     node->start();
   }
+  if (plan.removes != 0) {
+    world.cluster.wait(3 * kSecond);
+    leader.submit(MemberChangeRequest{MemberChangeRequest::Action::kRemove, follower.id()},
+                  [](const Reply&) {});
+  }
   world.cluster.wait(plan.election);
   world.cluster.net->drop = nullptr;
   world.cluster.wait(10 * kSecond);
   REQUIRE(world.cluster.world.oracle() == "");
+  REQUIRE(follower.running() == (plan.removes == 0));
   for (const char* key : {"moved/string", "moved/counter", "stays/string", "stays/counter"}) {
-    REQUIRE(world.has_key(0, plan.outer + key));
+    REQUIRE(world.has_key(stays, plan.outer + key));
   }
   Request request = request_of(ConflictsRequest{}, kRootUser);
   request.epoch = store;
   std::optional<Reply> log;
-  world.cluster.node(0).submit(std::move(request), [&](const Reply& reply) { log = reply; });
+  leader.submit(std::move(request), [&](const Reply& reply) { log = reply; });
   REQUIRE(world.cluster.within(QuietCluster::kPatience, [&] { return log.has_value(); }));
   std::string listed;
   for (const Conflict& entry : std::get<ConflictsResult>(log->body).conflicts) {

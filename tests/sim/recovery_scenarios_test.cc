@@ -21,6 +21,9 @@ TEST_CASE("recovery: a salvage omits the writes that have moved to a keyspace") 
       CHECK(moved_rows_are_salvaged({mode, outer}) == "");
       CHECK(moved_rows_are_salvaged({mode, outer, 50 * kMillisecond}) == "");
       CHECK(moved_rows_are_salvaged({mode, outer, 0, 8 * kSecond}) == "");
+      for (const int follower : {1, 2}) {
+        CHECK(moved_rows_are_salvaged({mode, outer, 0, 8 * kSecond, follower}) == "");
+      }
     }
   }
 }
