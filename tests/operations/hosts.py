@@ -84,8 +84,9 @@ class Host:
             f"ip link add name {self} up master bridge0 type veth peer name eth0 "
             f"address {hardware_address(number)} netns {self._namespaces.path}/net")
         # With permanent neighbours, a dead host causes no "no route to host", as behind a router.
+        # The reply to a running peer can create an entry first.
         commands = ["link set lo up", "link set eth0 up", f"address add {self.ip}/24 dev eth0",
-                    *(f"neighbour add 10.0.0.{other} lladdr {hardware_address(other)} dev eth0"
+                    *(f"neighbour replace 10.0.0.{other} lladdr {hardware_address(other)} dev eth0"
                       for other in NUMBERS)]
         self.write("links", "\n".join(commands) + "\n")
         self.sh("ip -batch links && for file in hosts resolv.conf nsswitch.conf; do "

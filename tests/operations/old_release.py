@@ -1,5 +1,7 @@
 """Describes the earlier releases and provides their executables."""
 
+import contextlib
+import fcntl
 import os
 import subprocess
 from dataclasses import dataclass
@@ -46,6 +48,16 @@ def release_of(node):
     return next((release for release in RELEASES if release.name == name), None)
 
 
+@contextlib.contextmanager
+def _locked(step):
+    """Suites and their cases run in parallel, and share the directory of a release."""
+    (ROOT / "build").mkdir(exist_ok=True)
+    with open(ROOT / "build" / f"release-{step}.lock", "w") as lock:
+        fcntl.flock(lock, fcntl.LOCK_EX)
+        yield
+
+
+@_locked("source")
 def source(release):
     """Returns a directory with the release's source, extracted from git."""
     directory = ROOT / "build" / f"release-{release.commit}"
@@ -59,6 +71,7 @@ def source(release):
     return directory
 
 
+@_locked("build")
 def build(release, directory, executable, *options):
     """Builds one executable of a release. Returns its path."""
     tree = source(release) / directory
