@@ -71,14 +71,14 @@ void KeyspaceGroups::end_turn() {
 
 void KeyspaceGroups::move_misrouted() {
   if (misrouted_) {
-    misrouted_->inform_salvage();
+    misrouted_->inform_salvage(config_.cluster_version());
     misrouted_->advance(now());
   }
   for (auto& [epoch, group] : groups_) {
-    if (group.misrouted) group.misrouted->inform_salvage();
+    if (group.misrouted) group.misrouted->inform_salvage(config_.cluster_version());
   }
   for (Over& over : over_) {
-    if (over.group.misrouted) over.group.misrouted->inform_salvage();
+    if (over.group.misrouted) over.group.misrouted->inform_salvage(config_.cluster_version());
   }
   for (const KeyspaceRule& rule : log_.keyspaces().rules().all()) {
     const auto group = groups_.find(rule.epoch);

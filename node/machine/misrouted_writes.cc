@@ -34,18 +34,21 @@ std::optional<std::string> collect_rows(const cp::Keyspaces& keyspaces, const Ke
 
 // A leaving member may be outside the Raft group, where no read succeeds. It stores the fence of a
 // switch before the cutover, and stays in the group until it has stored the end of that fence.
-bool MisroutedWrites::must_read_rules() const {
+bool MisroutedWrites::must_read_rules(ClusterVersion version) const {
   if (mutants::salvage_trusts_old_rules) return false;
-  if (!own_.members().must_leave() || mutants::leaving_salvage_waits) return true;
+  if (mutants::leaving_salvage_waits) return true;
+  // At cluster version 1, the leader removes a leaving member without its confirmation.
+  if (version < ClusterVersion::k2) return own_.members().standing() != ap::Standing::kLeaving;
+  if (!own_.members().must_leave()) return true;
   const bool is_fenced = std::ranges::any_of(log_.keyspaces().rules().all(), &KeyspaceRule::fenced);
   return (is_fenced || !log_.knows_keyspaces()) && !mutants::leaving_salvage_ignores_fence &&
          log_.raft().config().is_member(log_.raft().self());
 }
 
 // Only a leader can tell whether the last cutover was committed.
-void MisroutedWrites::inform_salvage() {
+void MisroutedWrites::inform_salvage(ClusterVersion version) {
   if (!own_.keeps_back()) return;
-  if (rules_read_.succeeded() || !must_read_rules()) {
+  if (rules_read_.succeeded() || !must_read_rules(version)) {
     own_.set_moved_writes(moved_writes());
   } else if (!rules_read_.waits()) {
     rules_read_.submit(log_, barrier());

@@ -50,7 +50,7 @@ class MisroutedWrites {
 
   // Call these once per tick, at the end of the turn, while the log is not applying an entry.
   // A mode switch waits for a salvage, so inform_salvage() is needed during a switch too.
-  void inform_salvage();
+  void inform_salvage(ClusterVersion version);
   void advance(Micros monotonic);
 
  private:
@@ -67,7 +67,7 @@ class MisroutedWrites {
   };
 
   static AlarmRequest barrier() { return {.action = AlarmRequest::Action::kList, .member = {}}; }
-  bool must_read_rules() const;
+  bool must_read_rules(ClusterVersion version) const;
   bool is_inner(const KeyspaceRule& rule) const;
   bool pass_is_due(Micros now);
   void scan(Pass& pass, Micros now);

@@ -358,7 +358,10 @@ TEST_CASE("cluster mutants: users that could not be saved are fetched again") {
 TEST_CASE("cluster mutants: a salvage omits the writes that have moved to a keyspace") {
   check_scenario_catches(ap::mutants::moved_write_salvaged,
                          [] { return moved_rows_are_salvaged({}); });
-  check_scenario_catches(node::mutants::leaving_salvage_waits, leaving_member_salvages);
+  for (const ClusterVersion version : {ClusterVersion::k1, ClusterVersion::kNewest}) {
+    check_scenario_catches(node::mutants::leaving_salvage_waits,
+                           [&] { return leaving_member_salvages(version); });
+  }
   check_scenario_catches(node::mutants::leaving_salvage_ignores_fence, [] {
     return moved_rows_are_salvaged({.election = 8 * kSecond, .removes = 1}) +
            moved_rows_are_salvaged({.election = 8 * kSecond, .removes = 2});

@@ -141,12 +141,16 @@ inline std::string moved_rows_are_salvaged(const MovedRows& plan) {
 }
 
 // The Raft group is created without a leaving member, which has yet to restore a salvaged write.
-inline std::string leaving_member_salvages() {
+inline std::string leaving_member_salvages(ClusterVersion version) {
   constexpr int kLeaver = 2;
-  QuietCluster world(Mode::kAp);
+  Options options;
+  options.upgrade = version < ClusterVersion::kNewest;
+  options.old_version = version;
+  QuietCluster world(Mode::kAp, 3, options);
   SimNode& node = world.cluster.node(kLeaver);
   world.set_links(kLeaver, &Network::block);
   REQUIRE(world.insist(kLeaver, PutRequest{.key = "a", .value = "v"}));
+  world.cluster.wait(kSecond);
   node.crash(false);
   REQUIRE(node.damage_base(0));
   world.cluster.net->unblock(0, kLeaver);
@@ -159,6 +163,7 @@ inline std::string leaving_member_salvages() {
     world.cluster.node(0).submit(request, [](const Reply&) {});
     world.cluster.wait(3 * kSecond);
   }
+  REQUIRE(node.machine()->versions().active == version);
   world.cluster.net->unblock(1, kLeaver);
   world.cluster.net->unblock(kLeaver, 1);
   if (!world.cluster.within(10 * kSecond, [&] { return !node.running(); })) return "it stays";

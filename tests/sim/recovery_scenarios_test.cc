@@ -29,7 +29,10 @@ TEST_CASE("recovery: a salvage omits the writes that have moved to a keyspace") 
 }
 
 TEST_CASE("recovery: a leaving member outside the Raft group finishes its salvage") {
-  CHECK(leaving_member_salvages() == "");
+  for (unsigned version = 1; version <= number_of(ClusterVersion::kNewest); ++version) {
+    CAPTURE(version);
+    CHECK(leaving_member_salvages(static_cast<ClusterVersion>(version)) == "");
+  }
 }
 
 TEST_CASE("recovery: a node stores the cluster version when its disk has room again") {
