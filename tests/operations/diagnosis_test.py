@@ -46,7 +46,8 @@ def a_dial_error_is_explained(mode, cause):
         n2.power_on()
         n2.signal("CONT") if n2.running() else n2.start()
         wait_for_text(lambda: n1.http("/metrics"), f'\ncapstan_problems{{cause="{cause}"}} 0')
-        assert "cannot" not in wait_for_text(n1.status, "converged")
+        # Without writes, the replicas are equal before the failure detector has seen the new link.
+        wait_for_text(n1.status, r"(?s)\A(?!.*cannot).*converged", 10)
 
 
 @case(MODES, sample=lambda mode: mode == "ap")
