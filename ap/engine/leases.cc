@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "ap/engine/mutants.h"
 #include "core/util/coding.h"
 #include "core/util/hash.h"
 #include "core/util/limits.h"
@@ -53,7 +54,9 @@ std::optional<Reply> Leases::grant(const LeaseGrantRequest& request, LeaseGrantR
       request.id != 0 ? request.id : static_cast<std::int64_t>(xxh3(store_.unique_name()) >> 1 | 1);
   if (holds(out.id)) return refused(Reason::kLeaseExists, "refused: the lease already exists.");
   const std::string name = name_of(out.id);
-  if (store_.get(name)) data::end_key(store_, name);
+  // The caller has expired an earlier grant, unless only an unverified clock has passed its
+  // deadline. That lease may still be alive, so its keys stay attached.
+  if (mutants::grant_detaches_keys && store_.get(name)) data::end_key(store_, name);
   store_.put(name, std::to_string(out.ttl));
   set_deadline(out.id, store_.latest_now() + out.ttl * 1000);
   return std::nullopt;
@@ -120,6 +123,8 @@ LeasesResult Leases::all(RequestBudget& budget) const {
 bool Leases::follow_lease(const std::string& key) {
   const std::optional<Moment> own = store_.given_moment(key);
   if (!own || own->lease == 0 || !holds(own->lease)) return false;
+  // The key may belong to an expired grant of the same ID.
+  if (!store_.has(member_name(own->lease, key)) && !mutants::grant_revives_keys) return false;
   const std::int64_t ends = store_.moment(name_of(own->lease)).value_or(0);
   if (ends > own->ms) store_.give(key, ends, own->lease);
   return ends > own->ms;

@@ -161,6 +161,8 @@ TEST_CASE("mutants: every broken rule of the replica is caught") {
       {&mutants::passed_renewal_restores, expiry_meets_passed_renewal},
       {&mutants::next_window_saves_restored, [] { return NextWindowRun().problem(); }},
       {&mutants::held_write_counts_expired, survivor_is_renewed_in_next_window},
+      {&mutants::grant_detaches_keys, restarted_node_grants_live_lease},
+      {&mutants::grant_revives_keys, expired_lease_is_granted_again},
       {&mutants::lower_incarnation_seen, old_copy_expires_in_lower_incarnation},
       {&mutants::awaited_key_unsealed, write_follows_awaited_renewal},
       {&mutants::answer_stays_unanswered, two_new_windows_meet},

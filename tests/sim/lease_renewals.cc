@@ -54,6 +54,14 @@ void LeaseRenewals::act(Lease& lease) {
     const std::string element = std::to_string(lease.keys++);
     send(lease, at, "attach",
          PutRequest{.key = lease.prefix + element, .value = element, .lease = lease.id}, next);
+  } else if (!lease.promises.empty() && rng_.chance(0.2)) {
+    send(lease, node, "second grant", LeaseGrantRequest{.ttl = kLeaseTtlMin, .id = lease.id},
+         [this, &lease](const Reply& reply) {
+           if (reply.outcome != Outcome::kFailed) {
+             lease.last_deadline = cluster_.world.now() + kLeaseTtl;
+           }
+           pause(lease);
+         });
   } else if (rng_.chance(0.45)) {
     const std::string key =
         lease.prefix + std::to_string(rng_.chance(0.5) ? 0 : rng_.between(0, lease.keys - 1));

@@ -271,6 +271,8 @@ TEST_CASE("ap renewal: the later of two TTLs applies to the old and the new wind
 
 TEST_CASE("ap renewal: directed scenarios") {
   CHECK(write_follows_missed_renewal() == "");
+  CHECK(restarted_node_grants_live_lease() == "");
+  CHECK(expired_lease_is_granted_again() == "");
   CHECK(delete_follows_missed_renewal() == "");
   CHECK(refusal_follows_missed_renewal() == "");
   CHECK(read_precedes_restored_contents() == "");
