@@ -1,9 +1,12 @@
 #include "ap/engine/deferred_expiry.h"
 
 #include <algorithm>
+#include <functional>
+#include <optional>
 #include <string>
 #include <vector>
 
+#include "ap/engine/mutants.h"
 #include "ap/engine/replica_data.h"
 #include "datatypes/data_budget.h"
 #include "datatypes/data_elements.h"
@@ -13,6 +16,27 @@ namespace {
 
 // An expiry row with this time is suspended, and its lease field holds the deadline.
 constexpr std::int64_t kSuspended = kNever + 1;
+
+struct Suspension {
+  Dot since;
+  Moment time;
+  std::optional<std::string> string_after_expiry;  // in place of the register `time.content`
+
+  std::int64_t deadline() const { return time.lease; }
+  bool replaces_register_of(const Cell& cell) const {
+    return string_after_expiry && time.content == cell.tag.dot && !cell.deletes;
+  }
+};
+
+std::optional<Suspension> suspension_of(const Replica& replica, const std::string& key) {
+  const Cell row = replica.load(expiry_name(key)).value_or(Cell());
+  for (const Sibling& one : row.siblings.all()) {
+    const Moment time = one.value ? decode_moment(*one.value) : Moment();
+    if (time.ms != kSuspended) continue;
+    return Suspension{one.dot, time, decode_string_after_expiry(*one.value)};
+  }
+  return std::nullopt;
+}
 
 bool expiry_is_doubtful(const Replica& replica, const std::string& key, std::int64_t deadline) {
   const ClockReading& time = replica.time();
@@ -55,19 +79,81 @@ CellPart written_before(const Cell& cell, const Dot& since) {
   return old;
 }
 
+// The string of a live cell if the suspended deadline has passed. It is empty if nothing remains.
+std::string text_after_expiry(const Cell& cell, const std::string& key,
+                              const Suspension& suspension) {
+  Cell rest = without_marks(cell);
+  if (suspension.replaces_register_of(cell)) {
+    rest.value = *suspension.string_after_expiry;
+    return text_of(rest, key);
+  }
+  const CellPart old = written_before(cell, suspension.since);
+  if (old.has_register) {
+    rest.tag = {};
+    rest.value.clear();
+  }
+  rest.counter.drop([&](const CounterSlot& slot) { return old.counter.find(slot.actor); });
+  return rest.live() ? text_of(rest, key) : "";
+}
+
+bool edits_string(const DataCommand& command) {
+  return command.name == "append" || command.name == "setrange";
+}
+
+// Repeats a valid APPEND or SETRANGE on `text`.
+std::string edited(std::string text, const DataCommand::Args& args) {
+  const auto at = args.size() == 4 ? static_cast<std::size_t>(data::integer(args[2]).value_or(0))
+                                   : text.size();
+  text.resize(std::max(text.size(), at + args.back().size()));
+  return text.replace(at, args.back().size(), args.back());
+}
+
+DataResult edit_suspended_string(Replica& replica, const Table& table, const DataRequest& request,
+                                 RequestBudget& budget, Executed& done) {
+  ReplicaData store(replica, table, done);
+  const std::string& key = request.args[1];
+  const Cell cell = replica.load(key).value_or(Cell());
+  std::optional<Suspension> suspension = suspension_of(replica, key);
+  if (!suspension || !cell.live()) return run_data(budget, store, request);
+
+  // A peer that has renewed the old string learns from the mark that this write conflicts with it.
+  bool has_written = false;
+  const std::function<void()> mark_old_string = [&] {
+    has_written = true;
+    const CellPart old = written_before(cell, suspension->since);
+    if (suspension->replaces_register_of(cell) || old.empty() || mutants::edit_omits_mark) return;
+    std::optional<ExpiryMark> mark = replica.new_mark(key, suspension->deadline());
+    if (mark) mark->unanswered = true;
+    replica.expire_part(key, cell, old, mark);
+  };
+  store.call_before_put(mark_old_string);
+  DataResult result = run_data(budget, store, request);
+  if (!has_written) return result;
+  const std::string text = edited(text_after_expiry(cell, key, *suspension), request.args);
+  suspension->time.content = content_of(replica.load(key));
+  replica.assign(expiry_name(key), encode_moment(suspension->time, text));
+  return result;
+}
+
 void expire_old_contents(Replica& replica, ReplicaData& store, const std::string& key,
-                         std::int64_t deadline, const Dot& since) {
-  std::optional<ExpiryMark> mark = replica.new_mark(key, deadline);
+                         const Suspension& suspension) {
+  const Cell own = replica.load(key).value_or(Cell());
+  // The edit has marked the old string. Another mark would no longer name it.
+  bool needs_own_mark = !suspension.replaces_register_of(own);
+  if (!needs_own_mark) store.put(key, text_after_expiry(own, key, suspension));
+  std::optional<ExpiryMark> mark = replica.new_mark(key, suspension.deadline());
   const auto expire = [&](const std::string& row, bool always) {
     const Cell cell = replica.load(row).value_or(Cell());
-    const CellPart old = written_before(cell, since);
-    if (always || !old.empty()) replica.expire_part(row, cell, old, mark);
+    const CellPart old = written_before(cell, suspension.since);
+    if (!always && old.empty()) return;
+    replica.expire_part(row, cell, old, mark);
+    needs_own_mark = true;
   };
   data::each_row(store, key, [&](const std::string& row) {
     if (row != key && !is_expiry(row)) expire(row, false);
   });
   if (mark) mark->unanswered = true;
-  expire(key, true);
+  if (needs_own_mark) expire(key, true);
   store.end(expiry_name(key));
 }
 
@@ -107,6 +193,9 @@ DataResult run_deferring_expiry(Replica& replica, const Table& table, const Data
       ReplicaData(replica, table, suspension).give(key, kSuspended, *deadline);
     if (use == KeyUse::kNeedsExisting) key = kElementArea;  // absent, as for a read
   });
+  if (edits_string(command) && store.version_4() && !mutants::edit_keeps_old_string) {
+    return edit_suspended_string(replica, table, guarded, budget, done);
+  }
   return run_data(budget, store, guarded);
 }
 
@@ -120,16 +209,12 @@ void resolve_deferred_expiry(Replica& replica, const Table& table) {
   Executed done;
   ReplicaData store(replica, table, done);
   for (const std::string& key : keys) {
-    const Cell row = replica.load(expiry_name(key)).value_or(Cell());
-    for (const Sibling& one : row.siblings.all()) {
-      const Moment expiry = one.value ? decode_moment(*one.value) : Moment();
-      if (expiry.ms != kSuspended) continue;
-      if (expiry.lease > store.now()) {
-        store.set_moment(key, expiry.lease);
-      } else {
-        expire_old_contents(replica, store, key, expiry.lease, one.dot);
-      }
-      break;
+    const std::optional<Suspension> suspension = suspension_of(replica, key);
+    if (!suspension) continue;
+    if (suspension->deadline() > store.now()) {
+      store.set_moment(key, suspension->deadline());
+    } else {
+      expire_old_contents(replica, store, key, *suspension);
     }
     replica.cut_if_large();
   }

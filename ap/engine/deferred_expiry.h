@@ -4,6 +4,9 @@
 // unverified clock says that the key has expired, the write suspends the TTL instead and applies on
 // top of the old contents. Once the clock is verified, the replica restores the deadline, or
 // deletes the old contents and keeps the new writes. The key's expiry row holds all the state.
+//
+// APPEND and SETRANGE copy the old contents into their own write. The suspended TTL therefore also
+// carries the string that they would have produced from an expired key.
 #pragma once
 
 #include "ap/engine/executed.h"

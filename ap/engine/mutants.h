@@ -28,6 +28,8 @@ CAPSTAN_ENGINE_MUTANT(salvaged_slot_misrouted);  // a switch reports an incremen
 CAPSTAN_ENGINE_MUTANT(delete_keeps_marks);     // a renewal restores a key that a client has deleted
 CAPSTAN_ENGINE_MUTANT(grant_detaches_keys);    // an unverified clock empties a live lease
 CAPSTAN_ENGINE_MUTANT(grant_revives_keys);     // expired keys follow a new lease with the same ID
+CAPSTAN_ENGINE_MUTANT(edit_keeps_old_string);  // APPEND after a restart keeps an expired string
+CAPSTAN_ENGINE_MUTANT(edit_omits_mark);        // it replaces a renewed string without a conflict
 CAPSTAN_ENGINE_MUTANT(contents_not_awaited);   // a quorum read misses the contents of a renewed key
 CAPSTAN_ENGINE_MUTANT(local_renewal_awaited);  // it waits for a lost node's `local` renewal
 CAPSTAN_ENGINE_MUTANT(expiry_awaits_all);      // no value is freed while a member is unreachable

@@ -1,6 +1,7 @@
 // The rows of a replica for the commands of datatypes/data_command.h.
 #pragma once
 
+#include <functional>
 #include <optional>
 #include <string>
 #include <utility>
@@ -34,6 +35,7 @@ class ReplicaData final : public EngineStore {
     return live;
   }
   void put(const std::string& name, std::string value) override {
+    if (before_put_ != nullptr) (*before_put_)();
     wrote(replica_.write(name, std::move(value)));
   }
   void add(const std::string& name, std::int64_t by) override { wrote(replica_.add(name, by)); }
@@ -106,6 +108,9 @@ class ReplicaData final : public EngineStore {
     defers_removal_ = replica_.cluster_version() >= ClusterVersion::k2;
   }
 
+  // `action` must outlive the store.
+  void call_before_put(const std::function<void()>& action) { before_put_ = &action; }
+
   ClusterVersion cluster_version() const { return replica_.cluster_version(); }
 
   // With the lease that the key hangs on, if it does.
@@ -122,6 +127,7 @@ class ReplicaData final : public EngineStore {
   const Table& table_;
   Executed& done_;
   bool defers_removal_ = false;
+  const std::function<void()>* before_put_ = nullptr;
 };
 
 }  // namespace capstan::ap

@@ -10,7 +10,8 @@
 //              [flag 4: dot of its register], [flag 8: dot of the register that first had the TTL],
 //              [flag 16: vector of the writes seen (crdt/expiry_context.h)],
 //              [flag 32: counter of the key, as seen],
-//              [from cluster version 4, if bytes remain: vector of the writes that had expired]
+//              [from cluster version 4, if bytes remain: vector of the writes that had expired],
+//              [in a suspended TTL, if bytes remain: bytes of the string after the expiry]
 //
 // From cluster version 4, the time of a lease itself has its ID, a vector and no dot.
 // `crdt/expiry_register.h` defines sealed and deleted expiry times. A deleted one sorts as time 0.
@@ -84,6 +85,28 @@ bool may_have_cell(const Table& table, const std::string& key, std::size_t cells
   return found;
 }
 
+Moment read_moment(Reader& in) {
+  Moment moment;
+  moment.ms = static_cast<std::int64_t>(in.u64());
+  moment.lease = static_cast<std::int64_t>(in.u64());
+  if (in.done()) return moment;
+  std::uint8_t flags = kMomentContent;
+  if (Reader extended = in; extended.u64() == 0) {
+    flags = extended.u8();
+    in = extended;
+  }
+  moment.state =
+      std::min(static_cast<Moment::State>(flags & kMomentState), Moment::State::kDeleted);
+  moment.at_quorum = (flags & kMomentAtQuorum) != 0;
+  moment.continues = (flags & kMomentContinues) != 0;
+  if ((flags & kMomentContent) != 0) moment.content = read_dot(in);
+  if ((flags & kMomentOrigin) != 0) moment.origin = read_dot(in);
+  if ((flags & kMomentSeen) != 0) moment.seen.emplace(read_vector(in));
+  if ((flags & kMomentTotals) != 0) moment.totals = read_counter(in);
+  if (in.left() > 0) moment.expired.emplace(read_vector(in));
+  return moment;
+}
+
 }  // namespace
 
 std::string encode_moment(const Moment& moment) {
@@ -108,27 +131,23 @@ std::string encode_moment(const Moment& moment) {
   return out;
 }
 
+std::string encode_moment(Moment suspension, ByteView string_after_expiry) {
+  if (!suspension.seen) suspension.seen.emplace();
+  if (!suspension.expired) suspension.expired.emplace();
+  std::string out = encode_moment(suspension);
+  put_bytes(out, string_after_expiry);
+  return out;
+}
+
 Moment decode_moment(ByteView bytes) {
   Reader in(bytes);
-  Moment moment;
-  moment.ms = static_cast<std::int64_t>(in.u64());
-  moment.lease = static_cast<std::int64_t>(in.u64());
-  if (in.done()) return moment;
-  std::uint8_t flags = kMomentContent;
-  if (Reader extended = in; extended.u64() == 0) {
-    flags = extended.u8();
-    in = extended;
-  }
-  moment.state =
-      std::min(static_cast<Moment::State>(flags & kMomentState), Moment::State::kDeleted);
-  moment.at_quorum = (flags & kMomentAtQuorum) != 0;
-  moment.continues = (flags & kMomentContinues) != 0;
-  if ((flags & kMomentContent) != 0) moment.content = read_dot(in);
-  if ((flags & kMomentOrigin) != 0) moment.origin = read_dot(in);
-  if ((flags & kMomentSeen) != 0) moment.seen.emplace(read_vector(in));
-  if ((flags & kMomentTotals) != 0) moment.totals = read_counter(in);
-  if (in.left() > 0) moment.expired.emplace(read_vector(in));
-  return moment;
+  return read_moment(in);
+}
+
+std::optional<std::string> decode_string_after_expiry(ByteView bytes) {
+  Reader in(bytes);
+  read_moment(in);
+  return in.left() > 0 ? std::optional<std::string>(in.bytes()) : std::nullopt;
 }
 
 std::vector<Moment> moments_of(const Siblings& siblings) {

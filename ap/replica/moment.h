@@ -18,6 +18,10 @@ namespace capstan::ap {
 // moment.cc has the format. The fields after Moment::content need cluster version 2.
 std::string encode_moment(const Moment& moment);
 Moment decode_moment(ByteView bytes);
+// A suspended TTL can carry the string that its key holds if the deadline has passed
+// (ap/engine/deferred_expiry.h). That needs cluster version 4.
+std::string encode_moment(Moment suspension, ByteView string_after_expiry);
+std::optional<std::string> decode_string_after_expiry(ByteView bytes);
 
 // What a moment that is given now is for. `cell`: the key's.
 inline Dot content_of(const std::optional<Cell>& cell) {

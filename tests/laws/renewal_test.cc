@@ -36,8 +36,10 @@ class MissedRenewals {
     }
   }
 
-  // The last node runs the writes, `lateness` after the deadline.
-  Results run(int nodes, const std::vector<std::string>& renewal, Micros lateness) const {
+  // The last node runs the writes, `lateness` after the deadline. If it `restarts`, it is down
+  // until then.
+  Results run(int nodes, const std::vector<std::string>& renewal, Micros lateness,
+              bool restarts = false) const {
     sim::QuietCluster world(Mode::kAp, nodes);
     allow_script_writes(world);
     const auto on = [&](int node, const auto& commands_of) {
@@ -54,9 +56,11 @@ class MissedRenewals {
     on(nodes - 1, [](const Case& one, const Names& names) {
       return KeyState{KeyState::Lifetime::kLasting, one.type}.create(names.other, 0);
     });
-    on(nodes - 1, [](const Case& one, const Names& names) {
+    on(nodes - 1, [this](const Case& one, const Names& names) {
       const KeyState state{KeyState::Lifetime::kWithTtl, one.type, kTtl / kMillisecond};
-      return state.create(names.key, 0);
+      Commands commands = state.create(names.key, 0);
+      if (repeats_write) commands.insert(commands.end() - 1, one.form->make(names, 0));
+      return commands;
     });
     world.cluster.wait(kTtl / 2);
     world.set_links(nodes - 1, &sim::Network::block);
@@ -65,7 +69,12 @@ class MissedRenewals {
       words.insert(words.begin() + 1, names.key);
       return Commands{redis(std::move(words))};
     });
+    if (restarts) world.cluster.node(nodes - 1).crash(false);
     world.cluster.wait(kTtl / 2 + lateness);
+    if (restarts) {
+      world.cluster.node(nodes - 1).start();
+      REQUIRE(world.becomes_ready(nodes - 1));
+    }
     Results results;
     results.before = on(0, read);
     results.replies = on(nodes - 1, [](const Case& one, const Names& names) {
@@ -83,6 +92,7 @@ class MissedRenewals {
   }
 
   std::vector<Case> cases;
+  bool repeats_write = false;  // the expired contents already have the effect of the write
 };
 
 TEST_CASE("renewal: each write to a key that only looks expired obeys the rules of expiry") {
@@ -111,6 +121,21 @@ TEST_CASE("renewal: each write to a key that only looks expired obeys the rules 
       // APPEND writes the whole string.
       const auto& expected = form->text.contains("append") ? expired.after : renewed.after;
       CHECK(difference(expected[i], actual.after[i]) == "");
+    }
+  }
+}
+
+// That node cannot verify its clock, so it removes the old contents only after the heal.
+TEST_CASE("renewal: each write on a restarted, isolated node outlasts the expiry of its key") {
+  set_trace_level(Level::kError);
+  MissedRenewals all;
+  for (const bool repeats_write : {false, true}) {
+    all.repeats_write = repeats_write;
+    const auto expired = all.run(1, {"exists"}, kSecond);
+    const auto actual = all.run(3, {"exists"}, 4 * kSecond, true);
+    for (std::size_t i = 0; i < all.cases.size(); ++i) {
+      INFO(all.cases[i].type, ": ", all.cases[i].form->text, repeats_write ? ", repeated" : "");
+      CHECK(difference(expired.after[i], actual.after[i]) == "");
     }
   }
 }

@@ -13,6 +13,7 @@
 #include "tests/ap/engine/recovery_scenarios.h"
 #include "tests/ap/engine/removals.h"
 #include "tests/ap/engine/renewal_scenarios.h"
+#include "tests/ap/engine/suspended_string_scenarios.h"
 #include "tests/ap/engine/watch_scenarios.h"
 #include "tests/ap/replica/directed.h"
 
@@ -161,6 +162,9 @@ TEST_CASE("mutants: every broken rule of the replica is caught") {
       {&mutants::passed_renewal_restores, expiry_meets_passed_renewal},
       {&mutants::next_window_saves_restored, [] { return NextWindowRun().problem(); }},
       {&mutants::held_write_counts_expired, survivor_is_renewed_in_next_window},
+      {&mutants::edit_keeps_old_string, [] { return SuspendedStringRun().problem(); }},
+      {&mutants::edit_omits_mark,
+       [] { return SuspendedStringRun{SuspendedStringRun::Truth::kRenewed}.problem(); }},
       {&mutants::grant_detaches_keys, restarted_node_grants_live_lease},
       {&mutants::grant_revives_keys, expired_lease_is_granted_again},
       {&mutants::lower_incarnation_seen, old_copy_expires_in_lower_incarnation},

@@ -13,6 +13,7 @@
 #include "core/util/random.h"
 #include "tests/ap/engine/next_window_scenarios.h"
 #include "tests/ap/engine/renewal_scenarios.h"
+#include "tests/ap/engine/suspended_string_scenarios.h"
 #include "tests/support/asked.h"
 
 namespace capstan::ap::test {
@@ -388,6 +389,31 @@ TEST_CASE("ap renewal: a renewed string that APPEND replaces is in the conflict 
     }
   }
   CHECK(logged == "old");
+}
+
+TEST_CASE("ap renewal: an edit under an unverified clock keeps the old string only if it lives") {
+  using enum SuspendedStringRun::Truth;
+  const std::vector<std::string> edits{"append s 7", "setrange s 1 45", "setrange s 0 9"};
+  std::vector<std::string> sequences = edits;
+  for (const std::string& first : edits) {
+    for (const std::string& second : edits) sequences.push_back(first + "; " + second);
+  }
+  for (const std::string& writes : sequences) {
+    INFO(writes);
+    CHECK(SuspendedStringRun{kRenewed, "set s 1234", writes}.problem() == "");
+  }
+  sequences.insert(sequences.end(),
+                   {"incr s; append s 7", "append s 7; incr s", "append s 7; incr s; append s 1",
+                    "append s 7; set s 5 keepttl; append s 1", "setrange s -1 9; append s 7"});
+  for (const std::string& writes : sequences) {
+    for (const std::string create : {"set s 1234", "set s 1200; incrby s 34", "incrby s 1234"}) {
+      for (const auto truth : {kExpired, kWrongClock}) {
+        const bool restarts_again = create == "set s 1200; incrby s 34";
+        INFO(create, "; ", writes, "; ", truth);
+        CHECK(SuspendedStringRun{truth, create, writes, restarts_again}.problem() == "");
+      }
+    }
+  }
 }
 
 TEST_CASE("ap renewal: a replica that lacks renewed contents reports no peer as synced") {
