@@ -40,7 +40,7 @@ struct SuspendedStringRun {
       world.start(2);
     }
     redis(model, 0, is_alive ? create + "; " + writes : writes);
-    const std::string wrong = expect_everywhere(world, "get s", redis(model, 0, "get s"));
+    std::string wrong = expect_everywhere(world, "get s", redis(model, 0, "get s"));
     if (!wrong.empty()) return wrong;
     if ((redis(world, 1, "pttl s") != "-1") != is_alive) return "the TTL is wrong";
     const Reply reply = world.get(0, ConflictsRequest{});
