@@ -102,8 +102,8 @@ bool edits_string(const DataCommand& command) {
 
 // Repeats a valid APPEND or SETRANGE on `text`.
 std::string edited(std::string text, const DataCommand::Args& args) {
-  const auto at = args.size() == 4 ? static_cast<std::size_t>(data::integer(args[2]).value_or(0))
-                                   : text.size();
+  const auto at =
+      args.size() == 4 ? static_cast<std::size_t>(data::integer(args[2]).value_or(0)) : text.size();
   text.resize(std::max(text.size(), at + args.back().size()));
   return text.replace(at, args.back().size(), args.back());
 }
