@@ -1,5 +1,8 @@
 #include "ap/engine/data_summary.h"
 
+#include <algorithm>
+
+#include "datatypes/databases.h"
 #include "datatypes/element.h"
 
 namespace capstan::ap {
@@ -12,7 +15,20 @@ void DataSummary::update(const Replica& replica, const Table& table, const Recla
   if (revision == replica.revision()) return;
   revision = replica.revision();
   stored_keys = replica.keys() + collections(table);
+  stored_databases = database_sizes(table);
   deleted_keys = reclaimer.deleted_keys_if_few().value_or(deleted_keys);
+}
+
+std::uint64_t DataSummary::keys() const {
+  return stored_keys - std::min(stored_keys, deleted_keys.total);
+}
+
+std::vector<DatabaseSize> DataSummary::databases() const {
+  std::vector<DatabaseSize> sizes = stored_databases;
+  for (std::size_t i = 0; i < sizes.size(); ++i) {
+    sizes[i].keys -= std::min(sizes[i].keys, deleted_keys.in_database.at(i));
+  }
+  return sizes;
 }
 
 }  // namespace capstan::ap

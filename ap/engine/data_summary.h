@@ -4,7 +4,9 @@
 
 #include <cstddef>
 #include <cstdint>
+#include <vector>
 
+#include "ap/engine/key_count.h"
 #include "ap/engine/reclaimer.h"
 #include "ap/replica/replica.h"
 
@@ -13,17 +15,19 @@ namespace capstan::ap {
 struct DataSummary {
   // Takes constant time. With many sweeps in progress, deleted_keys keeps its previous value.
   void update(const Replica& replica, const Table& table, const Reclaimer& reclaimer);
-  std::uint64_t keys() const { return stored_keys > deleted_keys ? stored_keys - deleted_keys : 0; }
+  // Both leave out the deleted keys.
+  std::uint64_t keys() const;
+  std::vector<DatabaseSize> databases() const;
 
   Revision revision;
   VersionVector vector;
   Hash128 digest;
-  std::uint64_t stored_keys = 0;    // with a value, and collections
-  std::uint64_t deleted_keys = 0;   // of those, the ones that wait for their sweep
+  std::uint64_t stored_keys = 0;  // with a value, and collections
+  std::vector<DatabaseSize> stored_databases;
+  KeyCount deleted_keys;            // of those, the ones that wait for their sweep
   std::uint64_t expiring_keys = 0;  // needs a scan, so update() leaves it to the caller
   std::uint64_t tombstones = 0;
   std::size_t table_bytes = 0;
-  std::vector<DatabaseSize> databases;  // update() leaves them to the caller too
 };
 
 }  // namespace capstan::ap

@@ -18,7 +18,6 @@
 #include "core/util/limits.h"
 #include "core/util/overloaded.h"
 #include "datatypes/data_expiry.h"
-#include "datatypes/databases.h"
 #include "datatypes/element.h"
 #include "datatypes/request_budget.h"
 #include "datatypes/script_call.h"
@@ -577,8 +576,7 @@ std::uint64_t Engine::keys() const {
   State& s = *state_;
   if (!busy()) {
     s.update_summary();
-    s.summary.databases = database_sizes(s.table);
-    s.summary.deleted_keys = s.reclaimer.deleted_keys(s.summary.databases);
+    s.summary.deleted_keys = s.reclaimer.deleted_keys();
   }
   return s.summary.keys();
 }
@@ -620,7 +618,7 @@ void Engine::describe(StatusResult& status) const {
   status.alone_for = alone == 0 ? -1 : static_cast<Micros>(alone) * kTick;
   status.durability = s.disk.durability();
   status.expiring_keys = data.expiring_keys;
-  status.databases = data.databases;
+  status.databases = data.databases();
   status.base_bytes = s.base.bytes_used();
   status.base_live_bytes = s.base.bytes_live();
   status.wal_bytes = s.disk.wal_bytes();

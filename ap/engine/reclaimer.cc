@@ -15,7 +15,6 @@
 #include "ap/replica/key_prefetch.h"
 #include "datatypes/data_elements.h"
 #include "datatypes/data_expiry.h"
-#include "datatypes/databases.h"
 #include "datatypes/key_removal.h"
 
 namespace capstan::ap {
@@ -98,31 +97,25 @@ void Reclaimer::resume() {
   });
 }
 
-std::uint64_t Reclaimer::deleted_keys(std::vector<DatabaseSize>& databases) const {
-  if (!replica_.moments().any()) return 0;
+KeyCount Reclaimer::deleted_keys() const {
+  KeyCount count;
+  if (!replica_.moments().any()) return count;
   std::vector<std::string> keys;
   each_ending(table_, 0, 0, [&](ByteView key, std::int64_t) {
     if (!is_element(key)) keys.emplace_back(key);
     return true;
   });
-  std::uint64_t count = 0;
-  for (const std::string& key : keys) {
-    const std::uint64_t deleted = live_collections(table_, key).size();
-    count += deleted;
-    if (!in_database_area(key) || database_of(key) >= databases.size()) continue;
-    std::uint64_t& size = databases[database_of(key)].keys;
-    size -= std::min(size, deleted);
-  }
+  for (const std::string& key : keys) count.add(key, live_collections(table_, key).size());
   return count;
 }
 
-std::optional<std::uint64_t> Reclaimer::deleted_keys_if_few() const {
+std::optional<KeyCount> Reclaimer::deleted_keys_if_few() const {
   constexpr std::size_t kFewSweeps = 16;
   if (sweeps_.size() > kFewSweeps) return std::nullopt;
-  std::uint64_t count = 0;
+  KeyCount count;
   for (const auto& [key, sweep] : sweeps_) {
     const std::optional<Moment> latest = latest_expiry(applicable_moments(table_, key));
-    if (latest && is_deletion(*latest)) count += live_collections(table_, key).size();
+    if (latest && is_deletion(*latest)) count.add(key, live_collections(table_, key).size());
   }
   return count;
 }

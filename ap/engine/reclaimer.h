@@ -25,6 +25,7 @@
 #include <vector>
 
 #include "ap/engine/expiry_standby.h"
+#include "ap/engine/key_count.h"
 #include "ap/engine/mark_resolver.h"
 #include "ap/replica/replica.h"
 #include "datatypes/request_budget.h"
@@ -71,10 +72,9 @@ class Reclaimer {
   bool finish(const std::string& key, bool replaces, RequestBudget& budget);
 
   // The deleted keys that still have rows.
-  // It also subtracts them from the sizes of their databases.
-  std::uint64_t deleted_keys(std::vector<DatabaseSize>& databases) const;
+  KeyCount deleted_keys() const;
   // The same for the scheduled sweeps, without a scan. nullopt if there are many.
-  std::optional<std::uint64_t> deleted_keys_if_few() const;
+  std::optional<KeyCount> deleted_keys_if_few() const;
   // Whether a seal of `key` may not have been applied yet.
   bool is_scheduled(const std::string& key) const { return sweeps_.contains(key); }
 
