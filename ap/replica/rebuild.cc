@@ -33,6 +33,36 @@ void resume_ttl(Sibling& time, const ClockReading& clock) {
   if (*deadline <= clock.earliest / kMillisecond) time.value.reset();
 }
 
+// The string that replaces the register `content`, if its suspended deadline has passed.
+std::optional<std::string> string_after_expiry(const Cell& times, const Dot& content,
+                                               const ClockReading& clock) {
+  if (mutants::edit_expires_in_salvage) return std::nullopt;
+  for (const Sibling& time : times.siblings.all()) {
+    if (suspended_deadline(time).value_or(kNever) <= clock.earliest / kMillisecond &&
+        decode_moment(*time.value).content == content) {
+      return decode_string_after_expiry(*time.value);
+    }
+  }
+  return std::nullopt;
+}
+
+// The TTL that the salvaged register `content` returns with.
+std::optional<Moment> resumed_ttl(const Cell& times, const Dot& content,
+                                  const ClockReading& clock) {
+  if (string_after_expiry(times, content, clock)) return std::nullopt;
+  // SET KEEPTTL leaves a suspended TTL as it is, so that TTL names an earlier register.
+  for (const Sibling& time : times.siblings.all()) {
+    const std::int64_t deadline = suspended_deadline(time).value_or(0);
+    const bool is_kept = time.dot.actor.node == content.actor.node && time.dot < content;
+    if (is_kept && deadline > clock.earliest / kMillisecond && !mutants::kept_ttl_unsalvaged) {
+      return Moment{deadline, 0, content};
+    }
+  }
+  std::optional<Moment> ttl = latest_moment(times, content);
+  if (ttl && ttl->ms > kNever) ttl->ms = std::exchange(ttl->lease, 0);  // it was suspended
+  return ttl;
+}
+
 }  // namespace
 
 void Rebuild::load() {
@@ -135,7 +165,12 @@ void Rebuild::restore(const std::string& row, const Cell& salvaged) {
   const bool expired = has_expired(row, salvaged);
   // The register of a key still replaces an older value, and then expires.
   if (salvaged.has_register() && (is_missing(winner) || origin_lacks_it)) {
-    restore_register(row, salvaged, expired && is_element(key));
+    Cell current = salvaged;
+    const Cell times = salvaged_expiry(row).value_or(Cell());
+    if (auto text = string_after_expiry(times, winner, causal_.time())) {
+      current.value = std::move(*text);
+    }
+    restore_register(row, current, expired && is_element(key));
   }
   // A mark does not return, because it would hide rows here that a peer has renewed. What the peers
   // hold of the key expires by their own deadline.
@@ -271,12 +306,12 @@ bool Rebuild::has_missing_expiry(const std::string& row) const {
 void Rebuild::restore_expiry(const std::string& row, const Dot& original, const Dot& restored) {
   const std::string key = key_of(row);
   const std::optional<Cell> times = is_element(key) ? std::nullopt : salvaged_expiry(row);
-  std::optional<Moment> expiry = times ? latest_moment(*times, original) : std::nullopt;
+  std::optional<Moment> expiry =
+      times ? resumed_ttl(*times, original, causal_.time()) : std::nullopt;
   if (!expiry || expiry->state == Moment::State::kDeleted || mutants::salvage_without_ttl) return;
   const std::optional<Moment> current =
       latest_moment(cells_.load(expiry_name(key)).value_or(Cell()), restored);
   if (current && current->content == restored && current->ms >= expiry->ms) return;
-  if (expiry->ms > kNever) expiry->ms = std::exchange(expiry->lease, 0);  // it was suspended
   expiry->content = restored;
   writer_.assign(expiry_name(key), encode_moment(*expiry));
 }

@@ -99,6 +99,8 @@ CAPSTAN_AP_MUTANT(claims_outlast_disk);   // older claims make writes stable onc
 CAPSTAN_AP_MUTANT(large_key_sealed);      // a peer seals every large key whose expiry arrives
 CAPSTAN_AP_MUTANT(contents_left_behind);  // a member hands over a renewal without its contents
 CAPSTAN_AP_MUTANT(suspension_salvaged);  // a suspended TTL returns and is never resumed
+CAPSTAN_AP_MUTANT(edit_expires_in_salvage);  // an APPEND expires with the string that it extended
+CAPSTAN_AP_MUTANT(kept_ttl_unsalvaged);  // a string loses the suspended TTL that its SET has kept
 CAPSTAN_AP_MUTANT(late_time_outlasted);  // expired contents take the TTL of a concurrent window
 
 CAPSTAN_AP_MUTANT(excluded_member_collects);  // it drops a tombstone before its orphan report

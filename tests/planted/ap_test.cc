@@ -163,6 +163,14 @@ TEST_CASE("mutants: every broken rule of the replica is caught") {
       {&mutants::next_window_saves_restored, [] { return NextWindowRun().problem(); }},
       {&mutants::held_write_counts_expired, survivor_is_renewed_in_next_window},
       {&mutants::edit_keeps_old_string, [] { return SuspendedStringRun().problem(); }},
+      {&mutants::edit_expires_in_salvage,
+       [] { return SuspendedStringRun{.restarts_again = true, .is_corrupted = true}.problem(); }},
+      {&mutants::kept_ttl_unsalvaged,
+       [] {
+         const auto truth = SuspendedStringRun::Truth::kWrongClock;
+         const SuspendedStringRun run{truth, "set s 1", "incr s; set s 5 keepttl", true, true};
+         return run.problem();
+       }},
       {&mutants::edit_omits_mark,
        [] { return SuspendedStringRun{SuspendedStringRun::Truth::kRenewed}.problem(); }},
       {&mutants::grant_detaches_keys, restarted_node_grants_live_lease},

@@ -402,15 +402,20 @@ TEST_CASE("ap renewal: an edit under an unverified clock keeps the old string on
     INFO(writes);
     CHECK(SuspendedStringRun{kRenewed, "set s 1234", writes}.problem() == "");
   }
-  sequences.insert(sequences.end(),
-                   {"incr s; append s 7", "append s 7; incr s", "append s 7; incr s; append s 1",
-                    "append s 7; set s 5 keepttl; append s 1", "setrange s -1 9; append s 7"});
+  sequences.insert(
+      sequences.end(),
+      {"incr s; append s 7", "append s 7; incr s", "append s 7; incr s; append s 1",
+       "append s 7; set s 5 keepttl; append s 1", "setrange s -1 9; append s 7",
+       "append s 7; set s 5 keepttl", "incr s; set s 5 keepttl", "incr s", "incr s; set s 5"});
   for (const std::string& writes : sequences) {
     for (const std::string create : {"set s 1234", "set s 1200; incrby s 34", "incrby s 1234"}) {
       for (const auto truth : {kExpired, kWrongClock}) {
         const bool restarts_again = create == "set s 1200; incrby s 34";
         INFO(create, "; ", writes, "; ", truth);
         CHECK(SuspendedStringRun{truth, create, writes, restarts_again}.problem() == "");
+        if (create != "set s 1234") continue;
+        INFO("with a corrupted backend");
+        CHECK(SuspendedStringRun{truth, create, writes, true, true}.problem() == "");
       }
     }
   }

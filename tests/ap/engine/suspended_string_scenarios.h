@@ -18,6 +18,7 @@ struct SuspendedStringRun {
   Truth truth = Truth::kExpired;
   std::string create = "set s old", writes = "append s new";
   bool restarts_again = false;
+  bool is_corrupted = false;  // the backend, at that second restart
 
   // The model is one node. It has the old string only if the deadline has not passed.
   std::string problem() const {
@@ -33,16 +34,20 @@ struct SuspendedStringRun {
     world.set_clock_error(2, is_alive ? 7200 * kSecond : 0);
     world.start(2);
     redis(world, 2, writes);
-    world.run(5);
+    world.run(is_corrupted ? 3 * kSecondTicks : 5);
     if (restarts_again) {
       world.crash(2);
+      if (is_corrupted) world.damage(2);
       world.set_clock_error(2, 0);
       world.start(2);
     }
-    redis(model, 0, is_alive ? create + "; " + writes : writes);
+    redis(model, 0, is_alive ? create + "; expire s 3600; " + writes : writes);
     std::string wrong = expect_everywhere(world, "get s", redis(model, 0, "get s"));
     if (!wrong.empty()) return wrong;
-    if ((redis(world, 1, "pttl s") != "-1") != is_alive) return "the TTL is wrong";
+    const bool has_ttl = redis(model, 0, "pttl s") != "-1";
+    if ((redis(world, 1, "pttl s") != "-1") != has_ttl) return "the TTL is wrong";
+    // A salvaged write has no causal context, so the value that it replaces counts as a conflict.
+    if (is_corrupted && is_alive) return "";
     const Reply reply = world.get(0, ConflictsRequest{});
     const auto& conflicts = std::get<ConflictsResult>(reply.body).conflicts;
     if (truth != Truth::kRenewed) return conflicts.empty() ? "" : "a conflict is listed";
