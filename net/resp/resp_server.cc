@@ -92,6 +92,16 @@ bool returns_one_value(const RequestBody& read) {
   return data == nullptr || is_short_command(*data);
 }
 
+// A command such as ZUNIONSTORE can read a large collection once for each of its arguments.
+bool combines_collections(const RequestBody& write) {
+  const auto* txn = std::get_if<TxnRequest>(&write);
+  return txn != nullptr && std::ranges::any_of(txn->success, [](const RequestOp& one) {
+           const auto* data = std::get_if<DataRequest>(&one.op);
+           const DataCommand* command = data != nullptr ? command_of(*data) : nullptr;
+           return command != nullptr && command->kind == DataCommand::Kind::kGathers;
+         });
+}
+
 // The error of a single command that the data layer rejected, although its request succeeded.
 std::optional<std::string> command_error(const Reply& reply) {
   const auto* txn = std::get_if<TxnResult>(&reply.body);
@@ -374,6 +384,8 @@ void RespSession::start(Kind kind, Request&& request) {
   if (slot.steps && slot.steps->next && (kind == Kind::kRead || uses_version_1())) {
     sequencing_ = Sequencing::kNone;
   }
+  // Submitted writes run in order, so a pipeline of these would delay other clients for minutes.
+  if (kind == Kind::kWrite && combines_collections(request.body)) sequencing_ = Sequencing::kNone;
   send(first_ + pipe_.size() - 1, std::move(request));
 }
 

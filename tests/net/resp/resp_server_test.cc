@@ -162,6 +162,30 @@ TEST_CASE("resp: in a pipeline a read sees the writes before it") {
   }
 }
 
+TEST_CASE("resp: a pipeline submits one command that combines collections at a time") {
+  std::size_t tried = 0;
+  for (const DataCommand& command : data_commands()) {
+    if (command.kind != DataCommand::Kind::kGathers) continue;
+    ++tried;
+    const std::string alone =
+        std::string(command.name) + (command.first_key == 1 ? " to a b\r\n" : " to 2 a b\r\n");
+    for (const std::string& request : {alone, "multi\r\nincr n\r\n" + alone + "exec\r\n"}) {
+      for (const Mode mode : {Mode::kCp, Mode::kAp}) {
+        INFO(request, static_cast<int>(mode));
+        RespScript script(mode);
+        script.handler.defer_answers = true;
+        script.session->receive("set k 1\r\n" + request + request + "set k 2\r\nset k 3\r\n");
+        for (const std::size_t submitted : {2U, 1U, 2U}) {
+          CHECK(script.handler.waiting() == submitted);
+          script.handler.answer_waiting();
+          CHECK(!script.hear().contains('-'));
+        }
+      }
+    }
+  }
+  CHECK(tried >= 6);
+}
+
 TEST_CASE("resp: more than it may ask at once waits in the stream, and the client with it") {
   RespScript script;
   script.handler.defer_answers = true;
