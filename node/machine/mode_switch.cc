@@ -44,12 +44,18 @@ bool ModeSwitch::advance(const KeyspaceRule& rule, ap::Engine* engine,
   const bool behind_fence = rule.fenced && attempt_.first == attempt.first;
   if (std::exchange(attempt_, attempt) != attempt) {
     since_ = now.monotonic;
+    unsettled_since_.reset();
     // Of one engine several parts may leave, one after the other: who notes nothing ends nothing.
     if (!behind_fence && std::exchange(carried_, {}).begun) engine_->note_changes(false);
   }
+  if (copy_ || !rule.fenced) {
+    unsettled_since_.reset();
+  } else if (!unsettled_since_) {
+    unsettled_since_ = now.monotonic;
+  }
   // Who says that it takes no writes any more must know so for good.
   if (steps_.waits() || !log_.keeps_keyspaces()) return false;
-  if (copy_) report(rule);
+  if (copy_ && !has_current_report(rule)) report(rule);
   goes_on_ = false;
   const bool rests = log_is_empty_ == log_.keyspaces().version();
   if (!rests && !steps_.waits() && log_.raft().established()) lead(rule, now);
@@ -58,9 +64,11 @@ bool ModeSwitch::advance(const KeyspaceRule& rule, ap::Engine* engine,
 
 // ---- What is said -------------------------------------------------------------------------------
 
+bool ModeSwitch::has_current_report(const KeyspaceRule& rule) const {
+  return copy_ && std::ranges::count(rule.copies, *copy_) > 0;
+}
+
 void ModeSwitch::report(const KeyspaceRule& rule) {
-  const auto known = std::ranges::find(rule.copies, self_, &CopyReport::member);
-  if (known != rule.copies.end() && *known == *copy_) return;
   steps_.submit(log_, KeyspaceStep{.kind = KeyspaceStep::Kind::kReport,
                                    .prefix = rule.prefix,
                                    .about = rule.asked(),
@@ -92,6 +100,11 @@ void ModeSwitch::lead(const KeyspaceRule& rule, Now now) {
     case SwitchPhase::kCopyToCp:
       return fence(rule, std::move(step), now.monotonic - since_);
     case SwitchPhase::kFenced:
+      // The report of a replica that is being rebuilt can still agree with the others.
+      if (unsettled_since_ && now.monotonic - *unsettled_since_ >= kReportsWithin &&
+          !mutants::outdated_report_holds_fence) {
+        return give_up(rule, "not every member reported its state");
+      }
       return cut_over(rule, std::move(step), now.monotonic - since_);
     case SwitchPhase::kAwaitsOrphans:  // see node/machine/orphans.h
     case SwitchPhase::kCp:
@@ -243,8 +256,7 @@ struct ModeSwitch::Batch {
 // beginning. True once nothing differs, or before the fence so little that clients can wait for it.
 bool ModeSwitch::carry(const KeyspaceRule& rule) {
   if (engine_ == nullptr) return false;  // it leads, and has yet to join the keyspace
-  const auto own = std::ranges::find(rule.copies, self_, &CopyReport::member);
-  if (rule.fenced && (own == rule.copies.end() || copy_ != *own)) return false;
+  if (rule.fenced && !has_current_report(rule)) return false;
   const bool clock_set = std::exchange(clock_ahead_, rule.clock_ahead) != rule.clock_ahead;
   if (steps_.take_refused() || clock_set) carried_ = {};
   if (!std::exchange(carried_.begun, true)) engine_->note_changes(true);

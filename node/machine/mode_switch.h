@@ -46,6 +46,7 @@ class ModeSwitch {
   bool carries() const { return carried_.begun; }
 
  private:
+  bool has_current_report(const KeyspaceRule& rule) const;
   void report(const KeyspaceRule& rule);
   bool awaits_copies(const KeyspaceRule& rule, const std::vector<MemberId>& of, Now now);
   void lead(const KeyspaceRule& rule, Now now);
@@ -68,6 +69,7 @@ class ModeSwitch {
   const MemberId self_;
   ap::Engine* engine_ = nullptr;
   std::optional<CopyReport> copy_;
+  std::optional<Micros> unsettled_since_;  // behind a fence, while there is nothing to report
 
   std::pair<Epoch, bool> attempt_;  // seen last; and whether behind the fence
   Micros since_ = 0;                // when it was seen first

@@ -373,6 +373,11 @@ TEST_CASE("cluster mutants: a salvage omits the writes that have moved to a keys
   }
 }
 
+TEST_CASE("cluster mutants: a leader with an outdated report lifts the fence") {
+  check_scenario_catches(node::mutants::outdated_report_holds_fence,
+                         [] { return fence_meets_rebuilding_leader("", ""); });
+}
+
 TEST_CASE("cluster mutants: a late Hello replaces no disk") {
   check_scenario_catches(cp::Mutant::kLateHelloReplacesDisk, hello_of_lost_disk_is_late);
 }

@@ -140,6 +140,57 @@ inline std::string moved_rows_are_salvaged(const MovedRows& plan) {
   return listed;
 }
 
+// All members report equal replicas behind a fence. The leader then fails, and the others restart
+// with corrupted stores, whose salvage waits for it. `store` is the AP keyspace that holds `prefix`.
+inline std::string fence_meets_rebuilding_leader(const std::string& store,
+                                                 const std::string& prefix) {
+  QuietCluster world(Mode::kAp);
+  using enum KeyspaceRequest::Action;
+  REQUIRE(world.insist(0, QuietCluster::change(kCreate, "outer/", Mode::kAp)));
+  REQUIRE(world.reaches_mode(0, "outer/", Mode::kAp));
+  const std::string key = prefix + "k";
+  REQUIRE(world.insist(0, PutRequest{.key = key, .value = "v"}));
+  world.cluster.wait(3 * kSecond);
+  const int failed = world.leader();
+  SimNode& leader = world.cluster.node(failed);
+  const Epoch epoch = leader.machine()->rules().find(store)->epoch;
+  const auto is_fenced = [&](int node) {
+    const KeyspaceRule* rule = world.cluster.node(node).machine()->rules().find(prefix);
+    return rule != nullptr && rule->fenced;
+  };
+  const auto copies_agree = [&] {
+    return is_fenced(failed) && cp::copies_agree(*leader.machine()->rules().find(prefix),
+                                                 world.log(failed)->raft().config().holders());
+  };
+  world.cluster.net->drop = [&](int from, int, const node::PeerMessage&) {
+    return from == failed && copies_agree();
+  };
+  leader.submit(QuietCluster::change(prefix == store ? kSwitch : kCreate, prefix, Mode::kCp),
+                [](const Reply&) {});
+  REQUIRE(world.cluster.within(QuietCluster::kPatience, copies_agree, 10));
+  world.cluster.net->drop = nullptr;
+  leader.crash(true);
+  const int first = (failed + 1) % 3, second = (failed + 2) % 3;
+  for (const int index : {first, second}) {
+    SimNode& node = world.cluster.node(index);
+    node.crash(false);
+    if (store.empty()) {
+      REQUIRE(node.damage_base(0));
+    } else {
+      node.stores().corrupt_backend(ap_group(epoch));
+    }
+    node.start();
+  }
+  REQUIRE(world.cluster.within(kSecond, [&] { return is_fenced(first) && is_fenced(second); }));
+  if (!world.cluster.within(5 * kSecond, [&] { return !is_fenced(first) && !is_fenced(second); })) {
+    return "the fence stays";
+  }
+  leader.start();
+  world.cluster.wait(10 * kSecond);
+  REQUIRE(world.cluster.world.oracle() == "");
+  return world.has_key(first, key) ? "" : "a key is lost";
+}
+
 // The Raft group is created without a leaving member, which has yet to restore a salvaged write.
 inline std::string leaving_member_salvages(ClusterVersion version) {
   constexpr int kLeaver = 2;

@@ -28,6 +28,15 @@ TEST_CASE("recovery: a salvage omits the writes that have moved to a keyspace") 
   }
 }
 
+TEST_CASE("recovery: a leader that is rebuilding its replica lifts the fence of a switch") {
+  for (const std::string store : {"", "outer/"}) {
+    for (const std::string& prefix : {store, store + "inner/"}) {
+      CAPTURE(prefix);
+      CHECK(fence_meets_rebuilding_leader(store, prefix) == "");
+    }
+  }
+}
+
 TEST_CASE("recovery: a leaving member outside the Raft group finishes its salvage") {
   for (unsigned version = 1; version <= number_of(ClusterVersion::kNewest); ++version) {
     CAPTURE(version);
