@@ -25,6 +25,16 @@
 namespace capstan::lmdb {
 namespace {
 
+// The elements of a collection all begin with its key, which can have 64 KiB. The sort skips it.
+void sort_by_key(std::vector<Row>& rows) {
+  ByteView shared = rows.front().key;
+  for (const Row& row : rows) {
+    if (row.key.starts_with(shared)) continue;
+    shared = ByteView(shared.begin(), std::ranges::mismatch(shared, row.key).in1);
+  }
+  std::ranges::sort(rows, {}, [&](const Row& row) { return row.key.substr(shared.size()); });
+}
+
 // A walk over the stored records, groups of longer keys sorted on the way.
 class Walk {
  public:
@@ -106,7 +116,7 @@ class Walk {
         read.rows.push_back(*row);
         code = cursor.next();
       } while (code == 0 && cursor.key().size() > kPrefix && cursor.key().starts_with(prefix));
-      std::ranges::sort(read.rows, {}, &Row::key);
+      sort_by_key(read.rows);
       group = std::make_shared<const SortedGroup>(std::move(read));
       if (kept_ != nullptr) (*kept_)[slot] = group;
     }
