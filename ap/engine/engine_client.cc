@@ -87,8 +87,11 @@ class Engine::State::Submission {
     s_.answer_now(answer_, conflicts(s_.replica.books(), s_.names, m, s_.config.request_limits));
   }
   void operator()(const BooksRequest&) {
-    s_.answer_now(answer_, books(s_.replica, s_.table, s_.names, request_.more_ready != nullptr,
-                                 s_.ledger_bytes, s_.config.request_limits));
+    run_job([&s = s_] {
+      const bool may_stream = s.running->more_ready != nullptr;
+      s.result.emplace().reply =
+          books(s.replica, s.table, s.names, may_stream, s.ledger_bytes, s.config.request_limits);
+    });
   }
   void operator()(const ExplainRequest& m) { tell(explain(s_.replica, s_.table, s_.names, m.key)); }
   void operator()(const EpisodesRequest&) {

@@ -6,6 +6,7 @@
 #include "ap/engine/fates.h"
 #include "ap/replica/cell.h"
 #include "core/util/coding.h"
+#include "core/util/sliced_task.h"
 
 namespace capstan::ap {
 
@@ -31,6 +32,7 @@ LedgerStream::LedgerStream(Books& books, const Table& table, const Names& names,
   std::map<Actor, std::size_t> actors;
   const auto into = [&](WriteFate fate) {
     return [&, fate](const Dot& dot) {
+      SlicedTask::count_work();
       if (is_beginning(dot)) return;
       const auto [actor, is_new] = actors.try_emplace(dot.actor, actors.size());
       if (is_new) {

@@ -1,7 +1,8 @@
 // Streams the write ledger as it was at one instant.
 //
 // The constructor copies the write IDs as runs of consecutive sequence numbers, at a few bytes per
-// run. Their text exists only for one slice at a time. The stream does not refer to the engine.
+// run. It reads the whole store, so it belongs in a job (ap/engine/job_queue.h). The text of the
+// IDs exists only for one slice at a time. The stream does not refer to the engine.
 //
 // A row with a key begins the list of that final status. A row with a value is a write ID in it.
 // All lists appear, in the order of WriteFate.

@@ -105,6 +105,22 @@ TEST_CASE("ap long commands: clients, peers and the status see all of a command 
   CHECK(redis(world, 1, "scard s; scard t") == "0; 3000");
 }
 
+TEST_CASE("ap long commands: the ledger of a large store is read in slices, at one instant") {
+  SlowWorld world(1);
+  fill_set(world, 0, "t", 3 * kElements);
+  const auto count = [](const Reply& reply) {
+    const auto& ledger = std::get<BooksResult>(reply.body);
+    return ledger.survived.size() + ledger.merged.size();
+  };
+  const Pending ledger = world.submit(0, BooksRequest{});
+  REQUIRE(world.engine(0).busy());
+  const Pending write = world.submit(0, redis_txn("sadd s later"));
+  CHECK(world.await(write) == "1");
+  REQUIRE(*ledger);
+  CHECK(count(**ledger) == 4 * kElements);
+  CHECK(count(world.get(0, BooksRequest{})) == 4 * kElements + 1);
+}
+
 TEST_CASE("ap long commands: a watch catches up meanwhile") {
   CHECK(watch_catches_up_during_long_command() == "");
 }
