@@ -141,7 +141,8 @@ inline std::string moved_rows_are_salvaged(const MovedRows& plan) {
 }
 
 // All members report equal replicas behind a fence. The leader then fails, and the others restart
-// with corrupted stores, whose salvage waits for it. `store` is the AP keyspace that holds `prefix`.
+// with corrupted stores, whose salvage waits for it. `store` is the AP keyspace that holds
+// `prefix`.
 inline std::string fence_meets_rebuilding_leader(const std::string& store,
                                                  const std::string& prefix) {
   QuietCluster world(Mode::kAp);
