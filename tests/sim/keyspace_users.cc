@@ -550,6 +550,10 @@ void KeyspaceUsers::rewrite_inner_keys(const std::vector<int>& members) {
     if (!cluster_.within(60 * kSecond, [&] { return alike(members); })) {
       return cluster_.world.fail("keyspaces", "the inner keyspace does not finish its switch");
     }
+    // Only an orphan that was reported before cluster version 3 has to be merged first.
+    if (reply && reply->reason == Reason::kInvalid && !cluster_.options.upgrade) {
+      return cluster_.world.fail("keyspaces", "the inner keyspace is " + reply->detail);
+    }
     if (!reply || !good(*reply)) return;
   }
   cluster_.counters.add("keys rewritten below orphans");
