@@ -10,7 +10,8 @@
 //   a gap an earlier start left       impaired from the gap, until it is released
 //
 // What was read may be in the disk's cache only (a process that died between write and sync), so
-// the last segment is copied into a fresh file with a new salt and synced before it counts.
+// the last segment is copied into a fresh file with a new salt and synced before it counts. If a
+// gap follows it, it is synced in place.
 //
 // If the disk has no room for that copy, recovery zeroes the tail of the segment instead. Recovery
 // reads with `O_DIRECT`, because the page cache is unreliable after a failed sync. If one copy of a
@@ -77,6 +78,18 @@ class Recoverer {
       if (!segment.missing) continue;
       if (auto file = directory.create(segment.name); !file) return std::unexpected(file.error());
       if (Status synced = directory.sync(); !synced) return synced;
+    }
+    return {};
+  }
+
+  // The segments before a new gap are not copied, and later records will depend on their contents.
+  Status sync_before_gap(Directory& directory) const {
+    if (!in_gap_ || mutants::gap_follows_unsynced) return {};
+    for (const OnDisk& segment : segments_) {
+      if (!segment.header) continue;
+      Result<std::unique_ptr<File>> file = directory.open(segment.name);
+      if (!file) return std::unexpected(file.error());
+      if (Status synced = (*file)->sync(); !synced) return synced;
     }
     return {};
   }
@@ -424,6 +437,9 @@ Result<Wal::Recovery> Wal::open(Directory& directory, WalOptions options) {
   }
   if (Status created = recoverer.create_placeholders(directory); !created) {
     return std::unexpected(created.error());
+  }
+  if (Status synced = recoverer.sync_before_gap(directory); !synced) {
+    return std::unexpected(synced.error());
   }
   Recoverer::Start start = recoverer.start(state->salts.next());
   state->segments = recoverer.live(start.header.first_group);

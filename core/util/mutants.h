@@ -12,6 +12,7 @@ inline bool watch_splits_revision = false;  // 37: two events of one transaction
 inline bool progress_early = false;         // 38: a progress message names what was not sent yet
 inline bool deleted_store_is_new = false;   // a deleted AP store opens as an intact, empty one
 inline bool retry_without_rewrite = false;  // a sync is retried without writing its groups again
+inline bool gap_follows_unsynced = false;   // recovery does not sync the records before a new gap
 #else
 inline constexpr bool no_directory_sync = false;
 inline constexpr bool rot_cut_as_torn = false;
@@ -20,6 +21,7 @@ inline constexpr bool watch_splits_revision = false;
 inline constexpr bool progress_early = false;
 inline constexpr bool deleted_store_is_new = false;
 inline constexpr bool retry_without_rewrite = false;
+inline constexpr bool gap_follows_unsynced = false;
 #endif
 
 }  // namespace capstan::mutants

@@ -11,6 +11,7 @@
 #include "datatypes/mutants.h"
 #include "node/lifecycle/mutants.h"
 #include "node/machine/mutants.h"
+#include "tests/core/storage/wal_scenarios.h"
 #include "tests/sim/ap_scenarios.h"
 #include "tests/sim/cold_row_scenarios.h"
 #include "tests/sim/conflict_scenarios.h"
@@ -42,6 +43,12 @@ void check_scenario_catches(cp::Mutant mutant, const std::function<std::string()
   cp::Mutants::set(static_cast<int>(mutant));
   CHECK(scenario() != "");
   cp::Mutants::set(0);
+}
+
+TEST_CASE("cluster mutants: recovery syncs the WAL before it records a gap") {
+  check_scenario_catches(capstan::mutants::gap_follows_unsynced, [] {
+    return test::recovered_records_are_durable({.loses_backend = true});
+  });
 }
 
 TEST_CASE("cluster mutants: a batch of CP reads needs a read round") {

@@ -3,6 +3,7 @@
 #include <doctest/doctest.h>
 
 #include "core/storage/wal.h"
+#include "tests/core/storage/wal_scenarios.h"
 #include "tests/support/fault_fs.h"
 
 namespace capstan {
@@ -89,6 +90,16 @@ TEST_CASE("wal manifest: a missing or corrupted manifest is rebuilt") {
   CHECK(!disk.open().impaired);
   disk.lose(1, false);
   CHECK(disk.open().impaired);
+}
+
+TEST_CASE("wal: recovered records survive a power loss, whatever damage recovery has found") {
+  for (unsigned bits = 0; bits < 64; ++bits) {
+    CAPTURE(bits);
+    CHECK(test::recovered_records_are_durable({.segments = bits % 8,
+                                               .truncates = (bits & 8U) != 0,
+                                               .loses_backend = (bits & 16U) != 0,
+                                               .follows_gap = (bits & 32U) != 0}) == "");
+  }
 }
 
 TEST_CASE("wal: a segment that was truncated and extended again is damaged") {
