@@ -1,5 +1,6 @@
 #include "datatypes/interim_ranks.h"
 
+#include <utility>
 #include <vector>
 
 #include "core/util/check.h"
@@ -26,7 +27,7 @@ std::shared_ptr<const Table> InterimRanks::find(const Table& table, const std::s
   if (found == ranks->uses_.end()) return nullptr;
   Use& use = found->second;
   if (!use.complete) {
-    if (use.scanned < 2 * size) return nullptr;
+    if (use.scanned < 2 * size || ranks->has_savepoint_) return nullptr;
     table.interim_ranks().reset();  // the build can be suspended, or fail
     if (!ranks->build(collection, size, scan)) return nullptr;
     use.complete = true;
@@ -61,6 +62,22 @@ void InterimRanks::update(const Table& table, ByteView collection,
   if (use == ranks->uses_.end() || !use->second.complete) return;
   rank_tree(collection).apply(ranks->trees_, edits);
   if (ranks->is_full()) table.interim_ranks().reset();
+}
+
+void InterimRanks::set_savepoint(Table& table) {
+  table.set_savepoint();
+  if (InterimRanks* ranks = table.interim_ranks().get()) {
+    ranks->trees_.set_savepoint();
+    ranks->has_savepoint_ = true;
+  }
+}
+
+void InterimRanks::roll_back(Table& table) {
+  std::shared_ptr<InterimRanks> ranks = table.interim_ranks();
+  table.roll_back();
+  if (!ranks || !std::exchange(ranks->has_savepoint_, false)) return;
+  ranks->trees_.roll_back();
+  table.interim_ranks() = std::move(ranks);
 }
 
 }  // namespace capstan

@@ -35,6 +35,10 @@ class InterimRanks {
   // As update_rank_index().
   static void update(const Table& table, ByteView collection,
                      std::span<const CountedTree::Edit> edits);
+  // As the table's functions, but the trees roll back too instead of being discarded. No tree is
+  // built in between.
+  static void set_savepoint(Table& table);
+  static void roll_back(Table& table);
 
  private:
   struct Use {
@@ -49,6 +53,7 @@ class InterimRanks {
   Table trees_{no_rows_};
   std::map<std::string, Use, std::less<>> uses_;
   std::size_t name_bytes_ = 0;
+  bool has_savepoint_ = false;
 };
 
 }  // namespace capstan

@@ -16,6 +16,7 @@
 #include "datatypes/data_expiry.h"
 #include "datatypes/databases.h"
 #include "datatypes/element.h"
+#include "datatypes/interim_ranks.h"
 
 namespace capstan::ap {
 namespace {
@@ -375,7 +376,7 @@ Stamp CellStore::collect_cell(Bucket bucket, const Dot& dot, const std::string& 
 
 void CellStore::begin_trial() {
   expiries_before_trial_ = expiries_.any();
-  table_.set_savepoint();
+  InterimRanks::set_savepoint(table_);
 }
 
 void CellStore::store_trial(const std::string& key, const Cell& cell) {
@@ -387,7 +388,7 @@ void CellStore::store_trial(const std::string& key, const Cell& cell) {
 }
 
 void CellStore::end_trial() {
-  table_.roll_back();
+  InterimRanks::roll_back(table_);
   if (expiries_.any() != expiries_before_trial_) expiries_.load();
 }
 
