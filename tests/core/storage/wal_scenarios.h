@@ -36,6 +36,7 @@ inline std::string recovered_records_are_durable(const WalDamage& damage) {
   };
   const auto heads = [](const OpenWal& log) {
     std::vector<std::string> all;
+    all.reserve(log.records.size() + log.salvaged.size());
     for (const RecoveredRecord& record : log.records) all.push_back(record.head);
     for (const RecoveredRecord& record : log.salvaged) all.push_back(record.head);
     return all;
