@@ -27,10 +27,11 @@ std::shared_ptr<const Table> InterimRanks::find(const Table& table, const std::s
   if (found == ranks->uses_.end()) return nullptr;
   Use& use = found->second;
   if (!use.complete) {
-    if (use.scanned < 2 * size || ranks->has_savepoint_) return nullptr;
+    if (use.scanned < 2 * size) return nullptr;
     table.interim_ranks().reset();  // the build can be suspended, or fail
     if (!ranks->build(collection, size, scan)) return nullptr;
     use.complete = true;
+    if (ranks->has_savepoint_) ranks->built_since_savepoint_.push_back(collection);
     table.interim_ranks() = ranks;
   }
   return {ranks, &ranks->trees_};
@@ -77,6 +78,9 @@ void InterimRanks::roll_back(Table& table) {
   table.roll_back();
   if (!ranks || !std::exchange(ranks->has_savepoint_, false)) return;
   ranks->trees_.roll_back();
+  for (const std::string& collection : std::exchange(ranks->built_since_savepoint_, {})) {
+    ranks->uses_.at(collection).complete = false;
+  }
   table.interim_ranks() = std::move(ranks);
 }
 

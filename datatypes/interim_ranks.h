@@ -15,6 +15,7 @@
 #include <memory>
 #include <span>
 #include <string>
+#include <vector>
 
 #include "core/storage/memory_base.h"
 #include "datatypes/counted_tree.h"
@@ -35,8 +36,7 @@ class InterimRanks {
   // As update_rank_index().
   static void update(const Table& table, ByteView collection,
                      std::span<const CountedTree::Edit> edits);
-  // As the table's functions, but the trees roll back too instead of being discarded. No tree is
-  // built in between.
+  // As the table's functions, but the trees roll back too instead of being discarded.
   static void set_savepoint(Table& table);
   static void roll_back(Table& table);
 
@@ -54,6 +54,7 @@ class InterimRanks {
   std::map<std::string, Use, std::less<>> uses_;
   std::size_t name_bytes_ = 0;
   bool has_savepoint_ = false;
+  std::vector<std::string> built_since_savepoint_;
 };
 
 }  // namespace capstan

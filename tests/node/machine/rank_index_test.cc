@@ -103,6 +103,17 @@ TEST_CASE("rank index: AP writes keep the tree of a collection that has no store
     CHECK(run({{"zrank", "z", model[rank]}}) == expected);
     if (round >= 10) CHECK(rows.work() - before < scan_work / 4);
   }
+
+  // The first queries of another collection are in one transaction, between two writes.
+  add[1] = "y";
+  run({add});
+  std::vector<std::vector<std::string>> queries(200, {"zrank", "y", "m2000"});
+  queries.front() = {"zrem", "y", "m0"};
+  queries[100] = {"zrem", "y", "m1"};
+  const std::uint64_t before = rows.work();
+  CHECK(run(queries) == 1998);
+  CHECK(rows.work() - before < 20 * scan_work);
+  CHECK(run({{"zrank", "y", "m2"}}) == 0);
 }
 
 TEST_CASE("rank index: an idle node finishes an index that exceeds its memtable") {
