@@ -234,7 +234,8 @@ std::vector<std::string> not_seen(Mode mode, const Counters& counters) {
   const std::vector<std::string> ap = {"digests compared", "writes lost, body kept",
                                        "writes superseded", "crashed after a salvage",
                                        "quorum commands compared", "AP leases renewed",
-                                       "renewals checked after the heal", "expired keys checked"};
+                                       "renewals checked after the heal", "expired keys checked",
+                                       "started with a fast clock"};
   const std::vector<std::string>& own = mode == Mode::kCp ? cp : ap;
   kinds.insert(kinds.end(), own.begin(), own.end());
   std::erase_if(kinds, [&](const std::string& kind) { return counters.of(kind) > 0; });

@@ -34,6 +34,7 @@ Faults::Faults(World& world, const Options& options, Counters& counters, Nodes& 
   offer(options.pause, "pause", &Faults::strike_pause);
   offer(options.slow_process, "slow process", &Faults::strike_slow_process);
   offer(options.clock, "clock jump", &Faults::strike_clock);
+  offer(options.clock && options.fast_boot, "start with a fast clock", &Faults::strike_fast_boot);
   offer(options.stall, "disk stall", &Faults::strike_stall);
   offer(options.dying, "dying disk", &Faults::strike_dying_disk);
   offer(options.restart, "clean restart", &Faults::strike_restart);
@@ -528,6 +529,30 @@ void Faults::strike_clock() {
                         ? world_.rng.clock.between(-3'600 * kSecond, 3'600 * kSecond)
                         : world_.rng.clock.between(-200 * kMillisecond, 200 * kMillisecond);
   nodes_.at(pick()).shift_wall(by);
+}
+
+// The node accepts writes with wrong timestamps, and corrects them when it reaches a peer. It is
+// then isolated again, so that it holds the only copy of the writes that follow the correction.
+void Faults::strike_fast_boot() {
+  const int node = pick();
+  SimNode& target = nodes_.at(node);
+  if (!target.running()) return;
+  counters_.add("started with a fast clock");
+  const Micros error = some(kSecond, 3'600 * kSecond);
+  const Micros apart = some(100 * kMillisecond, 500 * kMillisecond);
+  target.crash(false);
+  target.shift_wall(error);
+  isolate(node, apart);
+  restart_later(node, kMillisecond);
+  world_.after(apart + some(50 * kMillisecond, 300 * kMillisecond), [this, node, error] {
+    nodes_.at(node).shift_wall(-error);
+    if (stopped_) return;
+    const Micros alone = some(50 * kMillisecond, 400 * kMillisecond);
+    isolate(node, alone);
+    world_.after(alone - 1, [this, node] {
+      if (!stopped_ && options_.damage) damage_base(node);
+    });
+  });
 }
 
 void Faults::strike_stall() {

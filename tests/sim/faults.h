@@ -135,6 +135,7 @@ class Faults {
   void strike_pause();
   void strike_slow_process();
   void strike_clock();
+  void strike_fast_boot();
   void strike_stall();
   void strike_dying_disk();
   void strike_restart();

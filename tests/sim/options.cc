@@ -31,6 +31,7 @@ constexpr Flag kOptionFlags[] = {
     {"damage", &Options::damage, 0, 0.3},
     {"duplicate", &Options::duplicate, 0.15, 0.15},
     {"dying", &Options::dying, 0.45, 0.45},
+    {"fast_boot", &Options::fast_boot, 0, 0.3},
     {"fence_crash", &Options::fence_crash, 0.6, 0.6},
     {"flap", &Options::flap, 0.45, 0.45},
     {"held_retries", &Options::held_retries, 0.15, 0.15},

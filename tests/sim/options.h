@@ -88,6 +88,7 @@ struct Options {
   bool levels = false;     // the workload of level_run.cc replaces all others
   bool scripts = false;        // tests/sim/script_users.h
   bool salvage_crash = false;  // AP: a power loss follows the restore of salvaged rows
+  bool fast_boot = false;      // AP, with `clock`: an isolated node starts with a fast clock
   bool cold_rows = false;      // the page cache keeps losing the rows
   bool held_retries = false;   // increments are retried often, behind quorum reads
   bool orphaned_ttls = false;  // an inner keyspace rewrites keys with orphaned TTLs
