@@ -29,6 +29,7 @@ CAPSTAN_ENGINE_MUTANT(delete_keeps_marks);     // a renewal restores a key that 
 CAPSTAN_ENGINE_MUTANT(grant_detaches_keys);    // an unverified clock empties a live lease
 CAPSTAN_ENGINE_MUTANT(grant_revives_keys);     // expired keys follow a new lease with the same ID
 CAPSTAN_ENGINE_MUTANT(edit_keeps_old_string);  // APPEND after a restart keeps an expired string
+CAPSTAN_ENGINE_MUTANT(put_drops_suspension);   // a put with ignore_lease removes a suspended TTL
 CAPSTAN_ENGINE_MUTANT(edit_omits_mark);        // it replaces a renewed string without a conflict
 CAPSTAN_ENGINE_MUTANT(contents_not_awaited);   // a quorum read misses the contents of a renewed key
 CAPSTAN_ENGINE_MUTANT(local_renewal_awaited);  // it waits for a lost node's `local` renewal

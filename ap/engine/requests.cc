@@ -6,6 +6,7 @@
 
 #include "ap/engine/deferred_expiry.h"
 #include "ap/engine/leases.h"
+#include "ap/engine/mutants.h"
 #include "ap/wire/mutants.h"
 #include "core/util/overloaded.h"
 #include "core/util/sliced_containers.h"
@@ -318,7 +319,10 @@ PutResult Requests::put(const PutRequest& request, std::string value, Executed& 
     } else if (request.ignore_lease) {
       moment = store.given_moment(request.key);
     }
-    data::stay(store, request.key);
+    // As with KEEPTTL, an expiry row without a deadline stays. It may hold a suspended TTL.
+    if (!moment || moment->ms < kNever || mutants::put_drops_suspension) {
+      data::stay(store, request.key);
+    }
   }
   // A name that already holds a string and a collection keeps both. A put that meets a
   // collection always has a trial.

@@ -163,6 +163,12 @@ TEST_CASE("mutants: every broken rule of the replica is caught") {
       {&mutants::next_window_saves_restored, [] { return NextWindowRun().problem(); }},
       {&mutants::held_write_counts_expired, survivor_is_renewed_in_next_window},
       {&mutants::edit_keeps_old_string, [] { return SuspendedStringRun().problem(); }},
+      {&mutants::put_drops_suspension,
+       [] {
+         return SuspendedStringRun{.truth = SuspendedStringRun::Truth::kWrongClock,
+                                   .put = PutRequest{.key = "s", .value = "5", .ignore_lease = true}}
+             .problem();
+       }},
       {&mutants::edit_expires_in_salvage,
        [] { return SuspendedStringRun{.restarts_again = true, .is_corrupted = true}.problem(); }},
       {&mutants::kept_ttl_unsalvaged,

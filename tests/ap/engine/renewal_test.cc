@@ -421,6 +421,22 @@ TEST_CASE("ap renewal: an edit under an unverified clock keeps the old string on
   }
 }
 
+TEST_CASE("ap renewal: a put with ignore_lease keeps a suspended TTL, and a plain put removes it") {
+  using enum SuspendedStringRun::Truth;
+  for (const std::string writes : {"incr s", "append s 7"}) {
+    for (const auto truth : {kExpired, kWrongClock}) {
+      for (const bool ignore_lease : {false, true}) {
+        for (const bool restarts_again : {false, true}) {
+          INFO(writes, "; ", truth, "; ", ignore_lease, "; ", restarts_again);
+          SuspendedStringRun run{truth, "set s 1234", writes, restarts_again};
+          run.put = PutRequest{.key = "s", .value = "5", .ignore_lease = ignore_lease};
+          CHECK(run.problem() == "");
+        }
+      }
+    }
+  }
+}
+
 TEST_CASE("ap renewal: a replica that lacks renewed contents reports no peer as synced") {
   EngineWorld world(3);
   miss_renewal(world);

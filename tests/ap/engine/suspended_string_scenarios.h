@@ -4,6 +4,7 @@
 
 #include <cstddef>
 #include <cstdint>
+#include <optional>
 #include <string>
 #include <variant>
 
@@ -19,6 +20,7 @@ struct SuspendedStringRun {
   std::string create = "set s old", writes = "append s new";
   bool restarts_again = false;
   bool is_corrupted = false;  // the backend, at that second restart
+  std::optional<PutRequest> put = std::nullopt;  // follows `writes`
 
   // The model is one node. It has the old string only if the deadline has not passed.
   std::string problem() const {
@@ -34,6 +36,7 @@ struct SuspendedStringRun {
     world.set_clock_error(2, is_alive ? 7200 * kSecond : 0);
     world.start(2);
     redis(world, 2, writes);
+    if (put) world.get(2, *put);
     world.run(is_corrupted ? 3 * kSecondTicks : 5);
     if (restarts_again) {
       world.crash(2);
@@ -42,6 +45,7 @@ struct SuspendedStringRun {
       world.start(2);
     }
     redis(model, 0, is_alive ? create + "; expire s 3600; " + writes : writes);
+    if (put) model.get(0, *put);
     std::string wrong = expect_everywhere(world, "get s", redis(model, 0, "get s"));
     if (!wrong.empty()) return wrong;
     const bool has_ttl = redis(model, 0, "pttl s") != "-1";
