@@ -29,6 +29,11 @@ SCRIPTS = {V0_2: """auth backup bench check client counters etcd_api etcd_settin
 SCRIPTS[V0_3] = SCRIPTS[V0_2] + """default_switch etcd_operator keyspace_commands levels lua pubsub
     redelivery redis_cli redis_guards scripts sentinel streams""".split()
 
+# Two released scripts can choose the same ports, so each gets a loopback interface of its own.
+# Without network namespaces, they run one at a time.
+PRIVATE_NETWORK = ["sh", ROOT / "tools" / "private_network.sh"]
+IS_ISOLATED = subprocess.call([*PRIVATE_NETWORK, "true"], stderr=subprocess.DEVNULL) == 0
+
 building = threading.Lock()
 
 
@@ -63,8 +68,9 @@ def run(command):
     environment = {**os.environ, "CAPSTAN_PROGRAM": options.program,
                    "NODE_PATH": str(ROOT / "build" / "npm" / "node_modules")}
     with tempfile.TemporaryDirectory() as directory:  # a node may create its default directory
-        return subprocess.run(command, cwd=directory, env=environment, capture_output=True,
-                              text=True, errors="replace", check=False)
+        return subprocess.run([*PRIVATE_NETWORK, *command] if IS_ISOLATED else command,
+                              cwd=directory, env=environment, capture_output=True, text=True,
+                              errors="replace", check=False)
 
 
 def compare_with_exceptions(release, suite, failures):
@@ -120,4 +126,4 @@ for known, suites in SCRIPTS.items():
 for known, (_, suites) in DOCTESTS.items():
     case([known], suites)(doctest)
 
-main(jobs=2)
+main(jobs=2 if IS_ISOLATED else 1)
