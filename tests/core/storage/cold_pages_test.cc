@@ -6,6 +6,7 @@
 #include <unistd.h>
 
 #include <algorithm>
+#include <fstream>
 #include <map>
 #include <semaphore>
 #include <string>
@@ -24,6 +25,19 @@ long major_faults() {
   rusage usage{};
   REQUIRE(getrusage(RUSAGE_THREAD, &usage) == 0);
   return usage.ru_majflt;
+}
+
+// qemu-user reports success for MADV_RANDOM and ignores it. The kernel's flag for it is "rr".
+bool can_disable_read_ahead() {
+  const auto size = static_cast<std::size_t>(getpagesize());
+  void* const map = mmap(nullptr, size, PROT_READ, MAP_PRIVATE | MAP_ANONYMOUS, -1, 0);
+  REQUIRE(madvise(map, size, MADV_RANDOM) == 0);
+  std::ifstream mappings("/proc/self/smaps");
+  bool has_flag = false;
+  for (std::string word; mappings >> word;) has_flag = has_flag || word == "rr";
+  munmap(map, size);
+  if (!has_flag) test::skip("MADV_RANDOM has no effect, as under qemu-user");
+  return has_flag;
 }
 
 // A tree and three runs, with long keys and large values. The file exceeds its memory limit.
@@ -129,7 +143,8 @@ TEST_CASE("cold pages: reads alone find out whether the backend is cold") {
   for (int i = 0; i < 1000; ++i) backend.check_get(backend.any_key());
   CHECK(backend.base->is_cold());
   const std::uint64_t after = backend.base->page_faults();
-  CHECK(after > before + 100);
+  CHECK(after > before);
+  if (can_disable_read_ahead()) CHECK(after > before + 100);
   for (int i = 0; i < 101'000; ++i) REQUIRE(backend.base->get(Space::kLease, "k"));
   CHECK(backend.base->page_faults() <= after + 10);  // the program's own pages count too
   CHECK_FALSE(backend.base->is_cold());
