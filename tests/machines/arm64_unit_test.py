@@ -12,6 +12,7 @@ from cluster import Skip, case, main
 
 @case("core crdt datatypes engine cp ap net node cli lab laws model tidy".split())
 def unit_suites_pass(directory):
+    build("capstan")  # some suites start it
     build(f"{directory}_tests")
     done = subprocess.run(
         ["ctest", "--test-dir", DIRECTORY, "-L", "^unit$", "-R", f"^{directory}/",
