@@ -331,6 +331,9 @@ class TrialGenerator::Builder {
       step.repeat = 1;
       place(step, other_);
       follow(step, type, hit_, !series.varies_user);
+      // The next writer has the oldest session token. A newer one would hide the missed writes.
+      if (series.varies_user && from_.space_.moves_users)
+        trial_.back().op.user = (step.op.user + 1) % from_.space_.users;
     }
     follow(step, type, other_, !series.varies_user);
   }

@@ -67,6 +67,15 @@ def variant(name, old, new, declarations=""):
     return f"{declarations}\n{text.replace(old, new)}"
 
 
+# The last writers before the limit depend on its remainder modulo the number of users.
+@case(["cp-session", "ap-session"], range(66, 71), range(3),
+      sample=lambda level, limit, _seed: level == "cp-session" and limit == 68)
+def a_session_token_does_not_hide_a_missed_limit(level, limit, seed):
+    text = variant("reported-posts", "MAX = 100", f"MAX = {limit}")
+    run = run_script(text, f"--seed={seed}", "--users=33", levels=level, trials=10)
+    assert_equal(answer_of(run.json), None)
+
+
 UNITS = """local MINUTE = 60
     local function days(n) return n * 24 * 60 * MINUTE end
     local config = { period = days(30), quota = tonumber("2" .. "00000") }"""
