@@ -19,7 +19,7 @@ struct SuspendedStringRun {
   Truth truth = Truth::kExpired;
   std::string create = "set s old", writes = "append s new";
   bool restarts_again = false;
-  bool is_corrupted = false;  // the backend, at that second restart
+  bool is_corrupted = false;                     // the backend, at that second restart
   std::optional<PutRequest> put = std::nullopt;  // follows `writes`
 
   // The model is one node. It has the old string only if the deadline has not passed.
