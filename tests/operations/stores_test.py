@@ -112,6 +112,43 @@ def a_salvaged_increment_counts_once_beside_an_old_copy(release):
         check()
 
 
+@cluster_case([DEFAULT_AP, AP_IN_CP, AP_IN_AP], ["empty", "filled"], flags=[SCRUB])
+def a_restore_finishes_the_salvage_of_its_source(cluster, placement, replica):
+    n1, n2, n3 = cluster.nodes
+    key = placement.prefix
+    n1.redis("INCRBY", key + "count", 1)
+    wait_until((n1.store(placement) / "replicated").exists, "the marker")
+    write_and_checkpoint(cluster)
+    n2.stop()
+    n3.stop()
+    n1.pipeline([("SET", key + "own", "v", "EXAT", 4_000_000_000), ("SADD", key + "set", "a"),
+                 ("INCRBY", key + "own-count", 10)])
+    n1.stop()
+    flip_a_bit(n1, placement)
+    n1.start()
+    wait_until((n1.store(placement) / "base.quarantined").exists, "the scrub")
+    if replica == "filled":  # the salvage still waits for n3
+        n2.start()
+        eventually_equal(lambda: n1.redis("GET", key + "count"), "1")
+        assert_equal(n1.redis("GET", key + "own"), None)
+    cluster.stop()
+
+    with Cluster(cluster.mode, cluster.placements, size=1, start=False) as new:
+        (node,) = new.nodes
+        done = new.run("restore-backup", f"--from-data-dir={n1.data}", *node.serve_flags())
+        assert "may be incomplete" in done.stderr, done.stderr
+        new.start()
+        eventually_equal(lambda: node.pipeline([
+            ("GET", key + "own"), ("EXPIRETIME", key + "own"), ("SMEMBERS", key + "set"),
+        ]), ["v", 4_000_000_000, ["a"]])
+        # The node that counted is no member of the new cluster.
+        assert_equal(node.redis("GET", key + "own-count"), None)
+        wait_until(lambda: f"{key}own-count  10  lost" in node.cli("conflicts").stdout,
+                   "the increment in the conflict log")
+        if replica == "filled":
+            assert_equal(node.redis("MGET", key + "count", key + "k"), ["1", VALUE])
+
+
 @node_case(on="ap", flags=["--max-reply-bytes=16MiB"])
 def a_write_ledger_above_the_reply_limit_is_streamed(node):
     ids = {key: node.api("put", key=key, value="v")["write_id"] for key in "cadb"}
