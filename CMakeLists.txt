@@ -1,5 +1,5 @@
 cmake_minimum_required(VERSION 3.25)
-project(capstan VERSION 0.4.0 LANGUAGES C CXX)
+project(capstan VERSION 0.5.0 LANGUAGES C CXX)
 
 option(CAPSTAN_TESTS "Build the tests" OFF)
 option(CAPSTAN_BENCH "Build the microbenchmarks" OFF)

@@ -13,7 +13,8 @@ enum class ClusterVersion : std::uint8_t {
   k2 = 2,
   k3 = 3,  // quorum messages, and more settings in keyspace rules
   k4 = 4,  // AP expiry that keeps concurrent renewals
-  kNewest = k4,
+  k5 = 5,  // the formats of release 0.5.0
+  kNewest = k5,
 };
 
 struct NodeVersions {

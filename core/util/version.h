@@ -4,6 +4,6 @@
 
 namespace capstan::node {
 
-inline constexpr std::string_view kVersion = "0.4.0";
+inline constexpr std::string_view kVersion = "0.5.0";
 
 }  // namespace capstan::node
