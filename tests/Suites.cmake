@@ -298,7 +298,7 @@ foreach(mode cp ap)
   capstan_suite(operations/redis_differential_${mode} LABELS integration long SECONDS 300 REALTIME 2
     COMMAND ${python} ${root}/tests/operations/redis_differential_test.py ${program} long/${mode})
 endforeach()
-foreach(release 0.1.0 0.2.0 0.3.0)  # as in operations/old_release.py
+foreach(release 0.1.0 0.2.0 0.3.0 0.4.0)  # as in operations/old_release.py
   capstan_suite(operations/upgrade_from_${release} LABELS integration long SECONDS 300 REALTIME 2
     COMMAND ${python} ${root}/tests/operations/upgrade_test.py ${program} /${release}/)
   capstan_suite(operations/tests_of_${release} LABELS integration long SECONDS 900

@@ -3,15 +3,15 @@
 //
 //   file     = header, b manifest, stores in manifest order, u8 2,
 //              zeros to a multiple of 512 bytes, SHA-256 of all preceding bytes
-//   header   = "capstanB", u32 version 2 to 4, u64 cluster ID, u64 Raft term, u64 applied index,
+//   header   = "capstanB", u32 version 2 to 5, u64 cluster ID, u64 Raft term, u64 applied index,
 //              u64 revision of the default store, u64 XXH3-64 of the preceding bytes
 //   store    = u8 3, rows, each: u8 1, u8 sub-database, b key, b value
 //
 // Store 0 holds all CP keys. An AP store's ID is its epoch, which is 1 for the default store. Rows
 // are those of the LMDB backend, sorted within each sub-database.
 //
-// Version 1 has only the rows of store 0, without the manifest and the `u8 3`. Version 4 has
-// the layout of version 3, and may hold rows of cluster version 4.
+// Version 1 has only the rows of store 0, without the manifest and the `u8 3`. Versions 4 and 5
+// have the layout of version 3, and may hold rows of the cluster version with the same number.
 #include "node/machine/backup_format.h"
 
 #include <algorithm>

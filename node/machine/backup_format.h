@@ -24,7 +24,7 @@
 
 namespace capstan::node {
 
-inline constexpr std::uint32_t kBackupVersion = 4;
+inline constexpr std::uint32_t kBackupVersion = number_of(ClusterVersion::kNewest);
 // etcd clients require the size without the hash to be a multiple of this.
 inline constexpr std::size_t kBackupAlignment = 512;
 
@@ -41,7 +41,7 @@ struct BackupStore {
 };
 
 struct BackupManifest {
-  std::uint32_t version = 2;  // 3 if the keyspace rules need it; 4 from cluster version 4
+  std::uint32_t version = 2;  // 3 if the keyspace rules need it; from 4, the cluster version
   ClusterId cluster = {};
   cp::EntryId applied = {};  // zero without a CP store
   Revision revision = {};    // of the default store
@@ -70,7 +70,7 @@ struct NodeSnapshot {
 
   // A backup holds the rows as they are stored, so an older release must refuse it.
   void note_cluster_version(ClusterVersion active) {
-    if (active >= ClusterVersion::k4) manifest.version = 4;
+    if (active >= ClusterVersion::k4) manifest.version = static_cast<std::uint32_t>(active);
   }
   void describe(const KeyspaceRules& rules) {
     if (rules.needs_version_3() && manifest.version < 3) manifest.version = 3;

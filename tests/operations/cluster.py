@@ -37,7 +37,7 @@ from cases import Skip, case, main, options  # noqa: F401 (tests import these fr
 
 HOST = "127.0.0.1"
 DEADLINE = float(os.environ.get("CAPSTAN_TEST_DEADLINE", 60))  # seconds, for every wait
-NEWEST_VERSION = 4  # the cluster version that PROGRAM activates
+NEWEST_VERSION = 5  # the cluster version that PROGRAM activates
 ROOT_LOGIN = ("root", "root-password")
 LARGE_VALUE = "x" * 100_000  # Cluster.stall_copy() keeps it from a node
 

@@ -9,16 +9,22 @@ import tarfile
 from cluster import (DEFAULT_AP, DEFAULT_CP, MODES, NEWEST_VERSION, ROOT_LOGIN, assert_equal,
                      cluster_case, eventually_equal, main, wait_until)
 from data_types import DATA_TYPES, command
-from make_fixtures import OTHER_MODE, RUN_GENERATIONS, archive_path, backup_name, run_entries
+from make_fixtures import (OTHER_MODE, RUN_DELETES, RUN_GENERATIONS, archive_path, backup_name,
+                           run_entries)
 from model import Model
-from old_release import RELEASES, V0_1, V0_2, V0_3, since
+from old_release import RELEASES, V0_1, V0_2, V0_3, V0_4, since
+from version_4_rows import Version4Rows
+
+
+def manifest_of(cluster):
+    return json.loads((cluster.directory / "manifest.json").read_text())
 
 
 def unpack(release, name, cluster):
     """Gives the nodes their original addresses, and returns the expected state."""
     with tarfile.open(archive_path(release, name)) as archive:
         archive.extractall(cluster.directory)
-    manifest = json.loads((cluster.directory / "manifest.json").read_text())
+    manifest = manifest_of(cluster)
     for node, port in zip(cluster.nodes, manifest["ports"]):
         node.port = port
     cluster.use_current_member_list()
@@ -74,7 +80,7 @@ def elements_with_history(node):
     return count
 
 
-@cluster_case(RELEASES, on="cp", all_placements=True, start=False)
+@cluster_case([V0_1, V0_2, V0_3], on="cp", all_placements=True, start=False)
 def conversion_outlasts_kills_and_leaves_one_layout(cluster, release):
     model = unpack(release, "cp", cluster)
     assert elements_with_history(cluster.nodes[0]) > 0
@@ -149,6 +155,35 @@ def sorted_run_opens(cluster, release):
         cluster.kill()
 
 
+@cluster_case(since(V0_4), on="ap", size=1, start=False)
+def run_with_deletes_opens(cluster, release):
+    unpack(release, "run-with-deletes", cluster)
+    node = cluster.nodes[0]
+    expected = {name: x for name, x in run_entries(1).items() if int(name) not in RUN_DELETES}
+    for _ in ("as stored", "after a checkpoint and a crash"):
+        cluster.start()
+        reply = node.redis("HGETALL", "hash")
+        assert_equal(dict(zip(reply[::2], reply[1::2])), expected)
+        assert_equal(sorted(node.redis("KEYS", "padding/*")), [f"padding/{x}" for x in expected])
+        cluster.checkpoint()
+        cluster.kill()
+
+
+@cluster_case(MODES, since(V0_4), ["directories", "backup"], all_placements=True, start=False,
+              sample=lambda mode, _, source: (mode == "cp") == (source == "backup"))
+def version_4_rows_open(cluster, mode, release, source):
+    unpack(release, f"version-4-{mode}", cluster)
+    rows = Version4Rows(cluster, manifest_of(cluster)["rounds"])
+    if source == "backup":
+        restore_backup(cluster)
+    cluster.start()
+    rows.verify()
+    wait_for_newest_version(cluster)
+    rows.write()
+    cluster.crash_and_restart()
+    rows.verify()
+
+
 def backup_restores(cluster, mode, release):
     model = unpack(release, backup_name(release, mode), cluster)
     restore_backup(cluster)
@@ -176,12 +211,12 @@ def switched_default_keyspace_opens(cluster, placement, release, source):
     model.verify(cluster)
 
 
-@cluster_case(["together", "n3_last", "n3_first", "backup"], on=DEFAULT_AP, start=False,
-              sample=lambda how: how in ("n3_last", "backup"))
-def expiry_rows_keep_their_meaning(cluster, how):
+@cluster_case(since(V0_3), ["together", "n3_last", "n3_first", "backup"], on=DEFAULT_AP,
+              start=False, sample=lambda _, how: how in ("n3_last", "backup"))
+def expiry_rows_keep_their_meaning(cluster, release, how):
     """ExpiryRows in make_fixtures.py describes the keys. n3 has missed deadlines and renewals."""
     n1, n2, n3 = cluster.nodes
-    model = unpack(V0_3, "expiry-backup" if how == "backup" else "expiry", cluster)
+    model = unpack(release, "expiry-backup" if how == "backup" else "expiry", cluster)
     if how == "backup":
         restore_backup(cluster)
     elif how != "together":
@@ -203,11 +238,11 @@ def expiry_rows_keep_their_meaning(cluster, how):
     check_whole_and_writable(cluster, model)
 
 
-@cluster_case(on="cp", size=1, start=False)
-def logged_scripts_replay_with_their_old_results(cluster):
+@cluster_case(since(V0_3), on="cp", size=1, start=False)
+def logged_scripts_replay_with_their_old_results(cluster, release):
     node, = cluster.nodes
-    unpack(V0_3, "scripts", cluster)
-    results = json.loads((cluster.directory / "manifest.json").read_text())["results"]
+    unpack(release, "scripts", cluster)
+    results = manifest_of(cluster)["results"]
     assert b"results" not in (node.data / "base.lmdb").read_bytes()
     for _ in range(2):  # the second start is at the newest cluster version
         cluster.crash_and_restart()

@@ -7,8 +7,9 @@ import time
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing
 
-from cluster import (AP_IN_CP, CP_IN_AP, DEFAULT_AP, DEFAULT_CP, PLACEMENTS, Cluster,
-                     assert_equal, cluster_case, eventually_equal, main, node_case, wait_until)
+from cluster import (AP_IN_CP, CP_IN_AP, DEFAULT_AP, DEFAULT_CP, NEWEST_VERSION, PLACEMENTS,
+                     Cluster, assert_equal, cluster_case, eventually_equal, main, node_case,
+                     wait_until)
 from lua_samples import COMMON, CORRECTED, EXCESSIVE, VARIABLE
 from lua_support import allow_writes, assert_error, comparing, evaluate
 from resp_wire import Connection, redis_server
@@ -126,12 +127,13 @@ def long_scripts_cause_no_election(cluster):
         assert_equal(node.status()["term"], term)
 
 
-@cluster_case([3, 4], on="cp", start=False)
+@cluster_case(range(3, NEWEST_VERSION + 1), on="cp", start=False,
+              sample=lambda version: version in (3, NEWEST_VERSION))
 def every_member_and_every_replay_get_the_same_result(cluster, version):
     """The recorded text is part of the log format. A change needs a new cluster version."""
     recorded = "{}|table: {}|nannan|nan 1.0290057594210951 -0.85220084976718879 0|{}".format(*{
         3: ("11 4 9 5 7 3 12 8 1 2 10 6", "0x0000a920", 767521791),
-        4: ("12 1 4 6 11 9 5 2 7 3 10 8", "0x0000ad40", 41630345)}[version])
+        4: ("12 1 4 6 11 9 5 2 7 3 10 8", "0x0000ad40", 41630345)}[min(version, 4)])
     for node in cluster.nodes:
         node.flags.append(f"--max-cluster-version={version}")
     cluster.bootstrap()

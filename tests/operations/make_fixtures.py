@@ -15,13 +15,16 @@ from data_types import DATA_TYPES, command
 from lua_samples import COMMON, CORRECTED, VARIABLE
 from model import FAR_DEADLINE_MS, Model, now_ms
 from old_release import ROOT, V0_1, V0_3, release_of
+from version_4_rows import Version4Rows
 
 # The hash fields that each generation writes. A page holds two fields, so generation 2 touches more
 # than the 8 MiB of the tree that a checkpoint may rewrite.
 RUN_GENERATIONS = {1: range(5000), 2: range(1, 5000, 2), 3: range(30)}
+RUN_DELETES = range(2, 5000, 4)  # the fields of the tombstones in a run
 OTHER_MODE = {"cp": "ap", "ap": "cp"}
 LARGE_SET = 20_000  # elements; their removal takes longer than a kill
 # The bytes that identify the state of an expiry row (ap/replica/moment.cc of release 0.3.0).
+# Release 0.4.0 keeps them.
 EXPIRY_STATES = {"open": bytes(16) + b"\x10", "sealed": bytes(16) + b"\x11",
                  "deleted": bytes(16) + b"\x12", "suspended": (2**52 + 1).to_bytes(8, "little")}
 
@@ -143,6 +146,40 @@ def sorted_run(cluster):
     pack(release, "sorted-run", cluster, Model(), [node.name])
 
 
+def run_with_deletes(cluster):
+    """A hash has generation 1 in the tree, and tombstones in a sorted run."""
+    if (release := running_release(cluster)).cluster_version < 4:
+        raise Skip(f"{release} writes no tombstones to sorted runs")
+    node = cluster.nodes[0]
+    node.pipeline(("HSET", "hash", *entry) for entry in run_entries(1).items())
+    node.pipeline(("SET", f"padding/{name}", value) for name, value in run_entries(1).items())
+    cluster.checkpoint()
+    node.pipeline([("HDEL", "hash", *(f"{number:05}" for number in RUN_DELETES)),
+                   ("DEL", *(f"padding/{number:05}" for number in RUN_DELETES))])
+    eventually_equal(lambda: node.status()["tombstones"], 0)
+    # A full memtable starts the checkpoint, because a defragmentation would purge the tombstones.
+    node.pipeline(("SET", f"filler/{number}", "v" * 1_000_000) for number in range(11))
+    wait_until(lambda: b"format\3\0\0\0" in (node.data / "base.lmdb").read_bytes(), "a tombstone")
+    cluster.kill()
+    pack(release, "run-with-deletes", cluster, Model(), [node.name])
+
+
+def version_4_rows(cluster, mode):
+    if (release := running_release(cluster)).cluster_version < 4:
+        raise Skip(f"{release} lacks cluster version 4")
+    rows = Version4Rows(cluster)
+    rows.write()
+    cluster.checkpoint()
+    rows.write()
+    rows.verify()
+    wait_until(lambda: "incomplete" not in cluster.nodes[0].cli("backup", "backup").stderr)
+    cluster.nodes[1].kill()
+    cluster.nodes[2].kill()
+    cluster.stop()
+    pack(release, f"version-4-{mode}", cluster, Model(),
+         ["backup", *(node.name for node in cluster.nodes)], rounds=rows.rounds)
+
+
 def switched(cluster, _placement):
     """The default keyspace has a default level, and has left the mode of the cluster."""
     if (release := running_release(cluster)).cluster_version < 3:
@@ -163,14 +200,15 @@ def switched(cluster, _placement):
 
 
 class ExpiryRows:
-    """Brings an AP cluster of release 0.3.0 into every state of its expiry rows.
+    """Brings an AP cluster into every state of its expiry rows.
 
-    n3 is stopped before the deadlines, so the others cannot remove what expires. Each group has one
-    key per data type, which is named d/GROUP/TYPE.
+    n3 is stopped before the deadlines, so the others cannot remove what expires. From cluster
+    version 4 they mark it. Each group has one key per data type, which is named d/GROUP/TYPE.
     """
 
-    def __init__(self, cluster):
-        self.cluster, self.model = cluster, Model(V0_3.cluster_version)
+    def __init__(self, cluster, release):
+        self.cluster, self.model = cluster, Model(release.cluster_version)
+        self.renewed_alone = {}  # the keys whose renewal only n3 has
         self.model.populate(cluster)  # TTLs that do not end, PERSIST and leases
 
     def write(self, node, group, number, kinds=DATA_TYPES):
@@ -187,12 +225,16 @@ class ExpiryRows:
         known, unknown, renewed, persisted, suspended = (
             self.write(n1, group, 1)
             for group in ("expired", "ttl_missed", "renewed", "persisted", "suspended"))
+        if self.model.cluster_version >= 4:
+            self.renewed_alone = self.write(n1, "renewed_alone", 1)
         deadline = now_ms() + 6000
-        self.expire(n1, known | renewed | persisted | suspended, deadline)
+        self.expire(n1, known | renewed | persisted | suspended | self.renewed_alone, deadline)
         lease = n1.api("lease_grant", ttl=6)["lease"]
         n1.api("put", key="leased/expired", value="leased", lease=lease)
         self.model.deleted.append("leased/expired")
         self.cluster.checkpoint()
+        self.cluster.partition(n3)
+        n3.pipeline(("PEXPIREAT", key, FAR_DEADLINE_MS) for key in self.renewed_alone)
         n3.kill()
         self.expire(n1, unknown | self.write(n1, "key_missed", 1), deadline)
         n1.pipeline([*(("PEXPIREAT", key, FAR_DEADLINE_MS) for key in renewed),
@@ -244,36 +286,53 @@ class ExpiryRows:
 
     def check_stored(self, node, **states):
         """Checks the expiry row of each group's set in a copy of the node's directory."""
-        with Cluster("ap", size=1, start=False) as copy:
-            copy.run("restore-backup", f"--from-data-dir={node.copy_data()}",
-                     *copy.nodes[0].serve_flags())
-            rows = (copy.nodes[0].data / "base.lmdb").read_bytes()
+        rows = stored_rows(node)
         for group, state in states.items():
             name = b"\xff\xff\0\1ed/%s/set" % group.encode()
             assert re.search(b"(?s)%s.{8,32}%s" % (name, EXPIRY_STATES[state]), rows), (node, group)
 
+    def check_marked(self, node, *groups):
+        """Checks that each group's counter has a mark. ap/replica/cell.cc defines the flags."""
+        rows = stored_rows(node)
+        for group in groups:
+            flags = re.findall(b"(?s)d/%s/counter.{4}(.)" % group.encode(), rows)
+            assert bytes([1 | 2 | 4 | 16 | 64]) in flags, (node, group, flags)
+
+
+def stored_rows(node):
+    """The backend of a stopped AP node, with its WAL applied."""
+    with Cluster("ap", size=1, start=False) as copy:
+        copy.run("restore-backup", f"--from-data-dir={node.copy_data()}",
+                 *copy.nodes[0].serve_flags())
+        return (copy.nodes[0].data / "base.lmdb").read_bytes()
+
 
 def expiry_rows(cluster):
-    if running_release(cluster) != V0_3:
-        raise Skip("this fixture describes the expiry of 0.3.0")
-    rows = ExpiryRows(cluster)
+    if (release := running_release(cluster)).cluster_version < 3:
+        raise Skip("the expiry fixtures begin with 0.3.0")
+    rows = ExpiryRows(cluster, release)
     rows.miss_deadlines_and_renewals()
     rows.seal()
     cluster.nodes[0].cli("backup", "backup")
-    pack(V0_3, "expiry-backup", cluster, rows.model, ["backup"])
+    pack(release, "expiry-backup", cluster, rows.model, ["backup"])
+    rows.model.expect(rows.renewed_alone, [1], FAR_DEADLINE_MS)
     rows.crash_during_removals()
     rows.suspend()
     n1, _, n3 = cluster.nodes
-    rows.check_stored(n1, expired="open", ttl_missed="open", key_missed="open", sealed="sealed",
-                      large_sealed="sealed", large_deleted="deleted")
+    if release == V0_3:
+        rows.check_stored(n1, expired="open", ttl_missed="open", key_missed="open", sealed="sealed",
+                          large_sealed="sealed")
+    else:
+        rows.check_marked(n1, "expired", "ttl_missed", "key_missed", "sealed", "renewed_alone")
+    rows.check_stored(n1, large_deleted="deleted")
     rows.check_stored(n3, expired="open", renewed="open", persisted="open", suspended="suspended")
-    pack(V0_3, "expiry", cluster, rows.model, [node.name for node in cluster.nodes])
+    pack(release, "expiry", cluster, rows.model, [node.name for node in cluster.nodes])
 
 
 def scripts(cluster):
-    """The WAL alone holds scripts whose results would differ at cluster version 4."""
-    if running_release(cluster) != V0_3:
-        raise Skip("this fixture describes the scripts of 0.3.0")
+    """The WAL alone holds scripts whose results depend on the cluster version."""
+    if (release := running_release(cluster)).cluster_version < 3:
+        raise Skip(f"{release} has no scripts")
     node, = cluster.nodes
     checkpoints = "capstan_checkpoint_duration_seconds_count"
     before = node.metrics()[checkpoints]
@@ -294,11 +353,11 @@ def scripts(cluster):
     for script in [*short, *CORRECTED, VARIABLE, *limits]:  # a long one would cause a checkpoint
         node.redis(*recording(script), check=False)
     node.pipeline([("MULTI",), *[recording(spend(500))] * 2, ("APPEND", "k", "x"),
-                   ("SETRANGE", "k", 2_000_000, "x"), ("EXEC",)])
+                   ("SETRANGE", "k", 2_000_000, "x"), ("EXEC",)], check=release == V0_3)
     results = node.redis("LRANGE", "results", 0, -1)
     assert_equal(node.metrics()[checkpoints], before)
     cluster.kill()
-    pack(V0_3, "scripts", cluster, Model(), [node.name], results=results)
+    pack(release, "scripts", cluster, Model(), [node.name], results=results)
 
 
 if __name__ == "__main__":
@@ -306,6 +365,8 @@ if __name__ == "__main__":
     case(MODES)(backup)
     cluster_case(MODES, size=1)(two_types)
     cluster_case(on="ap", size=1)(sorted_run)
+    cluster_case(on="ap", size=1, flags=["--memory-target-bytes=64MiB"])(run_with_deletes)
+    cluster_case(MODES, all_placements=True)(version_4_rows)
     cluster_case([DEFAULT_CP, DEFAULT_AP])(switched)
     cluster_case(on=DEFAULT_AP)(expiry_rows)
     cluster_case(on="cp", size=1, flags=["--max-read-bytes=16MiB"])(scripts)

@@ -26,7 +26,8 @@ class Release:
 V0_1 = Release("0.1.0", "d47d631", 1, "CAPSTAN_OLD_PROGRAM")
 V0_2 = Release("0.2.0", "116ede5a", 2, "CAPSTAN_OLD_PROGRAM_0_2_0")
 V0_3 = Release("0.3.0", "09cdeff8", 3, "CAPSTAN_OLD_PROGRAM_0_3_0")
-RELEASES = [V0_1, V0_2, V0_3]  # tests/Suites.cmake lists the names too
+V0_4 = Release("0.4.0", "8f894673", 4, "CAPSTAN_OLD_PROGRAM_0_4_0")
+RELEASES = [V0_1, V0_2, V0_3, V0_4]  # tests/Suites.cmake lists the names too
 
 
 def since(first):

@@ -4,7 +4,7 @@ import re
 from dataclasses import dataclass, field
 
 from cluster import NEWEST_VERSION
-from old_release import V0_1, V0_2, V0_3
+from old_release import V0_1, V0_2, V0_3, V0_4
 
 
 @dataclass(frozen=True)
@@ -36,8 +36,8 @@ def is_about_wording(expression, values):
 CORRECTIONS = [
     Correction(
         "The tests wait for the newest cluster version by its number",
-        edits={V0_3: [("operations/cluster.py", "NEWEST_VERSION = 3",
-                       f"NEWEST_VERSION = {NEWEST_VERSION}")]}),
+        edits={release: [("operations/cluster.py", f"NEWEST_VERSION = {release.cluster_version}",
+                          f"NEWEST_VERSION = {NEWEST_VERSION}")] for release in (V0_3, V0_4)}),
     Correction(
         "0.2.0 did not write a report under its name from 0.1.0, so a run had only one JSON file",
         edits={V0_2: [
@@ -158,7 +158,7 @@ CORRECTIONS = [
     Correction(
         "The reference described an earlier release, and messages used private terms",
         failures={(V0_1, "command_line"): ["cc:59: "], (V0_2, "command_line"): ['"reference"'],
-                  (V0_3, "command_line"): ['"reference"'],
+                  (V0_3, "command_line"): ['"reference"'], (V0_4, "command_line"): ['"reference"'],
                   (V0_1, "keyspaces_process"): ["cc:158: "],
                   (V0_1, "keyspace_clients_process"): ['"needs CP mode" in str'],
                   (V0_1, "tls_process"): ["cc:(171|284): "]},

@@ -12,7 +12,7 @@ from xml.etree import ElementTree
 
 import old_release
 from cases import case, main, options
-from old_release import ROOT, V0_1, V0_2, V0_3
+from old_release import ROOT, V0_1, V0_2, V0_3, V0_4
 from release_exceptions import CORRECTIONS, is_about_wording
 
 COMMON = """ap_users_process ap_watch_process as_etcd auth_process command_line conflicts_process
@@ -22,12 +22,14 @@ COMMON = """ap_users_process ap_watch_process as_etcd auth_process command_line 
 # The directory and the files of the tests that start the executable.
 DOCTESTS = {V0_1: ("node", COMMON),
             V0_2: ("app", [*COMMON, "arguments_process", "service_notify_process"])}
-DOCTESTS[V0_3] = DOCTESTS[V0_2]
+DOCTESTS[V0_3] = DOCTESTS[V0_4] = DOCTESTS[V0_2]
 # The scripts in tests/operations that use the executable as a client or an operator does.
 SCRIPTS = {V0_2: """auth backup bench check client counters etcd_api etcd_settings figures http
     lists members permissions redis_server replay text workloads""".split()}
 SCRIPTS[V0_3] = SCRIPTS[V0_2] + """default_switch etcd_operator keyspace_commands levels lua pubsub
     redelivery redis_cli redis_guards scripts sentinel streams""".split()
+SCRIPTS[V0_4] = SCRIPTS[V0_3] + """bench_app bulk_requests conflict_log connections copy
+    former_members job_sizes programs redis_databases redis_options report_files""".split()
 
 # Two released scripts can choose the same ports, so each gets a loopback interface of its own.
 # Without network namespaces, they run one at a time.

@@ -10,7 +10,7 @@ import sys
 from cluster import NEWEST_VERSION, assert_equal, options, wait_until
 from deployment import ROOT_LOGIN
 from hosts import CONFIG, ROOT
-from old_release import V0_3
+from old_release import RELEASES
 
 
 def upgrade(site, *_):
@@ -18,7 +18,7 @@ def upgrade(site, *_):
     def versions():
         return {site.status(host)["cluster_version"] for host in site.hosts}
 
-    assert_equal(versions(), {V0_3.cluster_version})
+    assert_equal(versions(), {RELEASES[-1].cluster_version})
     back_up(site.hosts[0])
     requests = {f"upgrade {host}\n": host for host in site.hosts}
     command = [sys.executable, ROOT / "deploy/rolling-upgrade",

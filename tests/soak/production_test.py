@@ -1,7 +1,8 @@
 """A secure cluster under application loads keeps every acknowledged write and shows no trend.
 
-The first half of the run has an upgrade from 0.3.0, kills, partitions, replaced disks and restored
-backups. The second half measures memory, descriptors, disk use and latency without a restart.
+The first half of the run has an upgrade from the latest release, kills, partitions, replaced disks
+and restored backups. The second half measures memory, descriptors, disk use and latency without a
+restart.
 """
 
 import argparse
@@ -61,7 +62,7 @@ def enter_user_namespace():
 def run(report):
     if os.getuid() != 0:
         enter_user_namespace()
-    old_program = old_release.program(old_release.V0_3)
+    old_program = old_release.program(old_release.RELEASES[-1])
     with Network(options.mode, SETTINGS) as network:
         site = Deployment(network, old_program)
         print(f"{options.mode}, seed {options.seed}, from release "

@@ -121,9 +121,9 @@ TEST_CASE("backup: truncated, mutated and newer files are refused") {
     CHECK(backup_error(bad).empty() == (bad == file));
   }
   std::string newer = content.substr(0, 44);
-  newer[8] = 5;
+  newer[8] = 6;
   put_u64(newer, xxh3(newer));
-  CHECK(backup_error(with_backup_hash(newer + content.substr(52))).contains("its format is 5"));
+  CHECK(backup_error(with_backup_hash(newer + content.substr(52))).contains("its format is 6"));
 }
 
 TEST_CASE("backup: one stream at a time, with a timeout, and it may outlive the node") {
