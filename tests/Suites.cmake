@@ -42,6 +42,7 @@ include(DeferredBuild.cmake)
 # The integration suites of `./run test`. Every feature has one.
 set(process_sample
   app/process app/members_process app/witness_process     # serving, restarts and membership
+  operations/strangers                                    # two clusters at one address
   app/tls_process app/ap_users_process                    # TLS and authentication
   app/watch_process pages/etcd pages/http-api             # the etcd and HTTP APIs
   pages/redis operations/streams operations/pubsub        # the Redis protocol

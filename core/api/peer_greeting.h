@@ -4,6 +4,7 @@
 #include <cstdint>
 #include <string>
 #include <string_view>
+#include <vector>
 
 #include "core/util/time.h"
 #include "core/util/types.h"
@@ -11,6 +12,12 @@
 namespace capstan {
 
 struct PeerGreeting {
+  enum class Purpose : std::uint8_t {
+    kLink,
+    kMemberList,  // an empty node asks who belongs to the cluster
+    kSnapshot,    // a joining node asks for its first copy of the data
+    kMismatch,    // the configurations differ, so the transport refuses the peer in any case
+  };
   MemberId member;
   std::string name = {};
   NodeId disk = {};
@@ -19,6 +26,9 @@ struct PeerGreeting {
   std::string lifecycle = {};  // opaque to the transport; empty before release 0.3.0
   // The peer lists this node, but has another cluster ID. The transport refuses it in any case.
   bool other_cluster = false;
+  Purpose purpose = Purpose::kLink;
+  ClusterId cluster = {};
+  std::vector<std::string> listed = {};  // the addresses in its first member list
 };
 
 // What a node that refuses a handshake has stored. The numbers are sent to peers.
@@ -47,11 +57,13 @@ struct PeerRefusal {
     kRemoved = 5,
     kDuplicate = 6,     // another process runs as this member
     kFoundingMode = 7,  // the cluster was founded in the other mode and has switched since
+    kStranger = 8,      // the nodes are not members of one cluster (node/lifecycle/admission.h)
   };
   Cause cause = Cause::kOther;
   std::string text = {};
   Epoch default_ap_epoch = {};  // with kFoundingMode; 0 if the default keyspace is in CP mode
   PeerData data = PeerData::kUnknown;
+  std::string lifecycle = {};  // as in the greeting of the refusing node; empty before 0.5.0
   friend bool operator==(const PeerRefusal&, const PeerRefusal&) = default;
 };
 

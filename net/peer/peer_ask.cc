@@ -33,6 +33,10 @@ struct PeerAsk::State final : LinkUser {
     hello.asks = true;
     hello.copies = rows != nullptr;
     hello.self = who.self;
+    for (const PeerAddress& member : who.members) {
+      hello.members.push_back({member.name, to_text(member.peer())});
+      if (member.name == hello.name) hello.address = hello.members.back().address;
+    }
   }
 
   void ask() {

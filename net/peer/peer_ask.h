@@ -29,7 +29,7 @@ class PeerAsk {
 
   // Asks all of `at`, again every half second, until one answers or `patience` is over. Then
   // `done`, once, within a turn: what was said, or why nothing was as a sentence. `options` says
-  // who asks: mode and token.
+  // who asks: mode, token and the member list by which the cluster admits the node.
   //
   // With `rows` it asks for a copy as well, and is done when all of it is here. `rows` gets it
   // piece by piece, and may say that it cannot go on. It is over, too, where nothing comes for

@@ -1,6 +1,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "core/api/request.h"
 #include "core/util/coding.h"
 #include "core/util/host_port.h"
 #include "core/util/trace.h"
@@ -25,8 +26,20 @@ std::string hello_address(const PeerAddress& member, const std::string& host) {
   return member.urls.empty() ? host + ':' + std::to_string(member.port) : to_text(member.peer());
 }
 
-PeerGreeting greeting_in(const Hello& hello) {
-  return {hello.self, hello.name, hello.node, hello.address, hello.formed, hello.lifecycle};
+PeerGreeting greeting_in(const Hello& hello,
+                         PeerGreeting::Purpose purpose = PeerGreeting::Purpose::kLink) {
+  PeerGreeting peer{hello.self, hello.name, hello.node, hello.address, hello.formed};
+  peer.lifecycle = hello.lifecycle;
+  peer.purpose = purpose;
+  peer.cluster = hello.cluster;
+  for (const HelloMember& member : hello.members) peer.listed.push_back(member.address);
+  return peer;
+}
+
+std::string cluster_ids_text(const Hello& ours, const Hello& theirs) {
+  return ". " + theirs.name + " at " + theirs.address + " has the cluster ID " +
+         id_text(theirs.cluster) + ", and " + ours.name + " at " + ours.address + " has " +
+         id_text(ours.cluster);
 }
 
 }  // namespace
@@ -73,20 +86,6 @@ std::vector<ListenAddress> PeerTransport::State::addresses_of(const Peer& peer) 
   if (hint != options.hints.end()) include(hint->peer());
   if (peer.announced) include(*peer.announced);
   return all;
-}
-
-// Clusters with the same names and token have the same ID. A new node of another such cluster must
-// not merge its data into this one.
-std::optional<std::string> PeerTransport::State::unknown_address(const Peer& peer,
-                                                                 const Hello& theirs) const {
-  const std::optional<PeerUrls> at = peer_urls_of(theirs.address);
-  if (options.mode != Mode::kAp || theirs.formed || !at) return std::nullopt;
-  for (const ListenAddress& known : addresses_of(peer)) {
-    if (at->overlaps({known.host, known.port})) return {};
-  }
-  return name + " does not know " + theirs.name + " at " + theirs.address +
-         ". If the member has moved, run capstan members update " + theirs.name + ' ' +
-         theirs.address;
 }
 
 void PeerTransport::State::link_connected(Link& link) {
@@ -162,6 +161,11 @@ void PeerTransport::State::tell_who_we_are(Link& link, const Hello& theirs) {
                        : "that is not formed yet: start all initial members before joining"));
     return drop(link, true);
   }
+  using enum PeerGreeting::Purpose;
+  const PeerVerdict verdict =
+      events.on_greeting(greeting_in(theirs, theirs.copies ? kSnapshot : kMemberList), nullptr);
+  if (verdict.kind != PeerVerdict::Kind::kAccept) return refuse(link, theirs, verdict.refusal);
+  ours.lifecycle.clear();  // the member list needs the room
   for (const PeerAddress& member : members) {
     ours.known.push_back(
         {member.id, member.name, hello_address(member, member.host), member.witness});
@@ -215,7 +219,6 @@ void PeerTransport::State::greeted_by_dialler(Link& link, const Hello& theirs) {
   if (verdict.kind == PeerVerdict::Kind::kRefuse) why = verdict.refusal.text;
   if (!why && peer == nullptr) peer = admit_guest(theirs);
   if (!why && peer == nullptr) why = theirs.name + " is not in the member list of " + name;
-  if (!why) why = unknown_address(*peer, theirs);
   if (why) {
     if (peer != nullptr) peer->set_mismatch(*why, now());
     return refuse(link, theirs, {verdict.refusal.cause, *why, verdict.refusal.default_ap_epoch});
@@ -269,13 +272,19 @@ void PeerTransport::State::heard_of(Peer& peer, Link& link, const Hello& theirs)
 }
 
 PeerVerdict PeerTransport::State::verdict_on(Peer* peer, const Hello& theirs) {
-  if (theirs.cluster != options.cluster && theirs.token_hash == options.token_hash &&
-      theirs.to == options.self) {
-    PeerGreeting stranger = greeting_in(theirs);
-    stranger.other_cluster = true;
-    events.on_greeting(stranger, nullptr);
+  const Hello ours = hello_to({}, false);
+  if (std::optional<PeerRefusal> why = mismatch(ours, theirs)) {
+    PeerGreeting other = greeting_in(theirs, PeerGreeting::Purpose::kMismatch);
+    other.other_cluster = theirs.cluster != ours.cluster && theirs.token_hash == ours.token_hash &&
+                          theirs.to == ours.self;
+    PeerVerdict verdict = events.on_greeting(other, nullptr);
+    if (theirs.cluster != ours.cluster) {
+      if (theirs.formed || ours.formed) why->text += cluster_ids_text(ours, theirs);
+    } else if (verdict.refusal.cause == PeerRefusal::Cause::kStranger) {
+      return verdict;
+    }
+    return {PeerVerdict::Kind::kRefuse, *std::move(why)};
   }
-  if (auto why = mismatch(hello_to({}, false), theirs)) return {PeerVerdict::Kind::kRefuse, *why};
   if (peer == nullptr || !peer->link || peer->link->ended_unseen) {
     return events.on_greeting(greeting_in(theirs), nullptr);
   }
@@ -294,6 +303,7 @@ void PeerTransport::State::refuse(Link& link, const std::string& who, const std:
 void PeerTransport::State::refuse(Link& link, const Hello& theirs, PeerRefusal refusal) {
   if (!theirs.reads_typed_refusals) return refuse(link, theirs.name, refusal.text);
   refusal.data = events.stored_data();
+  refusal.lifecycle = events.greeting();
   if (!mute_to(link.peer)) link.send(FrameKind::kRefuse, options.cluster, encode_refusal(refusal));
   drop(link, true);
   say_mismatch(theirs.name, refusal.text);

@@ -97,7 +97,6 @@ struct PeerTransport::State final : LinkUser {
   // Handshake
   Hello hello_to(MemberId to, bool knock) const;
   std::vector<ListenAddress> addresses_of(const Peer& peer) const;
-  std::optional<std::string> unknown_address(const Peer& peer, const Hello& theirs) const;
   void accepted(std::unique_ptr<TcpStream> stream);
   bool admit_certificate(Link& link);
   bool answer_http(Link& link, ByteView first);

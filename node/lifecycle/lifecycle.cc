@@ -5,6 +5,8 @@
 
 #include "core/util/check.h"
 #include "core/util/trace.h"
+#include "core/util/url.h"
+#include "node/lifecycle/admission.h"
 #include "node/lifecycle/mutants.h"
 
 namespace capstan::node {
@@ -59,6 +61,8 @@ std::string_view to_text(LifecycleState state) {
 Lifecycle::Lifecycle(LifecycleOptions options, LifecycleRecord record)
     : options_(std::move(options)),
       record_(std::move(record)),
+      roster_({options_.cluster, options_.self, options_.disk, options_.has_cluster_list},
+              options_.addresses, record_.founding || record_.was_damaged),
       formed_(options_.joins || options_.accepted),
       reported_removed_(options_.removed) {
   for (const MemberId holder : record_.holders) rejections_.add_holder(holder);
@@ -97,7 +101,7 @@ void Lifecycle::store_closed(GroupId store) {
 }
 
 void Lifecycle::connected(const PeerGreeting& peer) {
-  const Link& link = links_[peer.member] = {greeting_of(peer), peer.disk};
+  const Link& link = links_[peer.member] = {greeting_of(peer), peer.disk, claim_of(peer).roster};
   backlog_.connected(peer.member, link.greeting ? link.greeting->presence : std::nullopt,
                      !was_ready_);
   contenders_.erase(peer.member);
@@ -117,6 +121,16 @@ void Lifecycle::disconnected(MemberId peer) {
 }
 
 void Lifecycle::refused(MemberId by, bool same_cluster, PeerRefusal reason, Micros now) {
+  const std::optional<LifecycleGreeting> theirs = decode_lifecycle_greeting(reason.lifecycle);
+  // An older release does not identify itself. A member with a link is no duplicate by its word.
+  const bool is_stranger =
+      theirs && theirs->claim
+          ? judge_admission(roster_.claim(record_, members_), *theirs->claim).is_stranger()
+          : reason.cause == PeerRefusal::Cause::kDuplicate && has_link();
+  if (is_stranger && !mutants::stranger_refusal_counts) {  // L7
+    same_cluster = false;
+    reason.cause = PeerRefusal::Cause::kStranger;
+  }
   rejections_.refused(by, same_cluster, std::move(reason), now);
   has_news_ = true;
 }
@@ -139,18 +153,56 @@ bool Lifecycle::is_sole_member() const {
   return standing_ == NodeStanding::kMember && members_.present.size() == 1;
 }
 
-PeerVerdict Lifecycle::admit(const PeerGreeting& peer, const LiveLink* link, Micros now) {
-  const auto refuse = [](std::string text, PeerRefusal::Cause cause = PeerRefusal::Cause::kOther) {
-    return PeerVerdict{PeerVerdict::Kind::kRefuse, {cause, std::move(text)}};
-  };
+// A member gets its name when it first connects.
+bool Lifecycle::awaits_first_start(const std::string& address) const {
+  return std::ranges::any_of(members_.present, [&](const MemberFacts::Entry& member) {
+    return member.name.empty() && peers_overlap(member.address, address);
+  });
+}
+
+std::optional<PeerRefusal> Lifecycle::stranger_refusal(const PeerGreeting& peer) const {
+  using enum PeerGreeting::Purpose;
+  // The operator has added this address, so the node's list may spell the others differently.
+  if (peer.purpose == kMemberList &&
+      (awaits_first_start(peer.address) || mutants::stranger_is_answered)) {
+    return std::nullopt;
+  }
+  const MembershipClaim ours = roster_.claim(record_, members_), theirs = claim_of(peer);
+  const Admission admission = judge_admission(ours, theirs);
+  if (!admission.is_stranger()) return std::nullopt;
+  // For an empty node, the transport's comparison of the flags names the mistake more exactly.
+  const bool is_explained =
+      peer.purpose == kMismatch && admission.reason != Admission::Reason::kOtherHistory;
+  return PeerRefusal{is_explained ? PeerRefusal::Cause::kOther : PeerRefusal::Cause::kStranger,
+                     stranger_text(admission, {options_.name, roster_.address(), ours},
+                                   {peer.name, peer.address, theirs})};
+}
+
+// The peer is no stranger, or runs at an address that this node lists.
+void Lifecycle::note_member(const PeerGreeting& peer) {
   const std::optional<LifecycleGreeting> theirs = greeting_of(peer);
   const bool is_other_member = peer.member != options_.self && is_listed(peer.member);
   if (theirs && theirs->founding && is_other_member && !mutants::greeting_ignored) {
     rejections_.add_holder(peer.member);
   }
+}
+
+PeerVerdict Lifecycle::admit(const PeerGreeting& peer, const LiveLink* link, Micros now) {
+  const auto refuse = [](std::string text, PeerRefusal::Cause cause = PeerRefusal::Cause::kOther) {
+    return PeerVerdict{PeerVerdict::Kind::kRefuse, {cause, std::move(text)}};
+  };
+  std::optional<PeerRefusal> stranger = stranger_refusal(peer);
+  const bool is_at_listed_address = std::ranges::any_of(members_.present, [&](const auto& member) {
+    return member.id == peer.member && peers_overlap(member.address, peer.address);
+  });
+  const bool seeks_link = peer.purpose == PeerGreeting::Purpose::kLink || peer.other_cluster;
+  if (seeks_link && (!stranger || is_at_listed_address)) note_member(peer);
+  if (stranger) return {PeerVerdict::Kind::kRefuse, *std::move(stranger)};  // L7
+  if (!seeks_link) return {};
   if (peer.other_cluster) {
     // The flags do not give the ID of a restored cluster, so its wiped first member cannot rejoin
     // or merge. A node that was itself restored is replacing the peer's cluster.
+    const std::optional<LifecycleGreeting> theirs = greeting_of(peer);
     if (theirs && theirs->members > 1 && theirs->founding && theirs->founding->is_restored() &&
         options_.id_from_flags && is_sole_member() && !mutants::restored_cluster_ignored) {
       enter_conflict(peer);
@@ -237,7 +289,8 @@ LifecycleGreeting Lifecycle::greeting() const {
           is_member ? members_.present.size() : 0,
           record_.was_damaged,
           serves ? backlog_.presence() : Presence(),
-          awaited()};
+          awaited(),
+          roster_.claim(record_, members_)};
 }
 
 PeerData Lifecycle::stored_data() const {
@@ -268,6 +321,7 @@ Lifecycle::Output Lifecycle::step(const NodeFacts& facts,
   for (const auto& [from, notice] : std::exchange(inbox_, {})) take_notice(from, notice, replicas);
   if (!record_.founding) out.founded = try_founding(facts);
   record_holders();
+  record_roster();
   follow_replicas(replicas);
   if (has_replicas) {
     const bool waits = options_.has_notices && !facts.witness;
@@ -358,6 +412,23 @@ void Lifecycle::record_holders() {
   for (const auto& [member, refusal] : rejections_.holders()) {
     if (refusal.data != PeerData::kUnknown) record_.holders.push_back(member);
   }
+}
+
+void Lifecycle::record_roster() {
+  if (!record_.founding) return;
+  if (!std::exchange(has_roster_, true)) roster_.begin(record_, members_);
+  for (auto& [member, link] : links_) {
+    if (!link.roster || (link.greeting && !link.greeting->founding)) continue;
+    RosterKeeper::add(record_.roster, *link.roster);
+    link.roster.reset();
+  }
+  const auto is_recorded = [this](const MemberFacts::Entry& member) {
+    const auto link = links_.find(member.id);
+    return member.id == options_.self || (link != links_.end() && !link->second.roster);
+  };
+  record_.roster.complete =
+      record_.roster.complete ||
+      (standing_ == NodeStanding::kMember && std::ranges::all_of(members_.present, is_recorded));
 }
 
 // A listed member that may have data, and to which this empty AP node has no link.
@@ -555,8 +626,8 @@ std::optional<std::string> Lifecycle::refusal_of_cluster() const {
                           refusal.cause == PeerRefusal::Cause::kMemberList;
     if (record_.founding && !replaces) continue;
     return refusal.text + ". " + member.name + " belongs to a cluster that has data, so " +
-           options_.name +
-           " must not run a second one. To discard that cluster, empty the data directory of " +
+           options_.name + " must not run a second one. If the address of " + member.name +
+           " is wrong, correct --join. To discard that cluster, empty the data directory of " +
            member.name + ". To join it, start " + options_.name +
            " on a new data directory with --join=" + member.name +
            "=CLIENT_ADDRESS and its own address in --listen";

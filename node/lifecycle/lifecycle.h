@@ -8,8 +8,11 @@
 //
 // Founding. An empty directory is a new disk. It takes the founding of the cluster that it meets.
 // Otherwise it founds a cluster: in CP mode when Raft forms, which needs all members, and in AP
-// mode with a majority of empty members. Two AP clusters with the same flags merge, and the later
-// one is rebuilt. Two CP clusters cannot merge, so they refuse each other.
+// mode with a majority of empty members. Members that have lost their disks can found a second
+// cluster. In AP mode it merges with the first one, and the later one is rebuilt. Two CP clusters
+// cannot merge, so they refuse each other.
+//
+// Admission. admission.h tells such members from the nodes of another cluster.
 //
 // Filling. Every AP store of a new disk is unfilled. So is a store that lacks writes which all
 // members once had, such as an old copy. Raft tracks the same for the CP store (cp/raft/raft.h).
@@ -26,6 +29,7 @@
 //   L6  A node that has heard of a listed member with data founds no cluster, until that member
 //       itself says that it is empty. The record keeps such members across a restart. A member that
 //       refuses the node without saying what it has counts too, but is not recorded.
+//   L7  A stranger gets no link and no answer, and cannot stop a node that has data.
 #pragma once
 
 #include <cstdint>
@@ -45,6 +49,7 @@
 #include "node/lifecycle/loss_detector.h"
 #include "node/lifecycle/peer_rejections.h"
 #include "node/lifecycle/replica_fill.h"
+#include "node/lifecycle/roster.h"
 
 namespace capstan::node {
 
@@ -75,6 +80,9 @@ struct LifecycleOptions {
   bool id_from_flags = false;  // false for a restored cluster
   bool has_notices = true;     // false if the driver carries no lifecycle messages
   MemberId holder = {};        // a member that has answered for a cluster during this start
+  ClusterId cluster = {};
+  StartAddresses addresses = {};
+  bool has_cluster_list = false;  // the first member list came from a running cluster
 };
 
 class Lifecycle {
@@ -96,7 +104,7 @@ class Lifecycle {
   // `damaged`: the engine is replacing a corrupted backend.
   void store_opened(GroupId store, bool damaged, const VersionVector& unsalvaged = {});
   void store_closed(GroupId store);
-  // Decides on a handshake whose configuration matches. `link` is null if the member has none.
+  // Decides on a handshake. `link` is null if the member has none.
   PeerVerdict admit(const PeerGreeting& peer, const LiveLink* link, Micros now);
   void connected(const PeerGreeting& peer);
   void disconnected(MemberId peer);
@@ -157,6 +165,7 @@ class Lifecycle {
   struct Link {
     std::optional<LifecycleGreeting> greeting;  // nullopt before release 0.3.0
     NodeId disk;
+    std::optional<Roster> roster = {};  // of the peer, until the record has it
     bool answered = false, owed_answer = false;
     std::optional<Micros> asked_at = {};
   };
@@ -178,6 +187,9 @@ class Lifecycle {
 
   bool is_listed(MemberId member) const;
   bool is_sole_member() const;
+  bool awaits_first_start(const std::string& address) const;
+  std::optional<PeerRefusal> stranger_refusal(const PeerGreeting& peer) const;
+  void note_member(const PeerGreeting& peer);
   std::optional<std::string> separate_cluster(const PeerGreeting& peer);
   void enter_conflict(const PeerGreeting& peer);
   PeerVerdict second_process(const PeerGreeting& peer, const LiveLink& link, Micros now);
@@ -187,6 +199,7 @@ class Lifecycle {
   bool take_founding(const Founding& theirs);
   bool may_found_by_majority() const;
   void record_holders();
+  void record_roster();
   MemberId awaited() const;
   MemberId awaited_by_any() const;
   std::string founding_text() const;
@@ -205,6 +218,7 @@ class Lifecycle {
 
   const LifecycleOptions options_;
   LifecycleRecord record_;
+  RosterKeeper roster_;
   MemberFacts members_;
   std::map<MemberId, Link> links_;
   std::map<MemberId, Contender> contenders_;
@@ -227,6 +241,7 @@ class Lifecycle {
   bool formed_ = false, reported_removed_ = false, stopping_ = false;
   bool was_ready_ = false;  // but for the default level, which depends on the other members
   bool log_recovering_ = false;
+  bool has_roster_ = false;  // the record has the address of this start
 };
 
 }  // namespace capstan::node

@@ -20,6 +20,7 @@ struct MemberFacts {
     MemberId id;
     std::string name = {};
     bool holds_data = true;  // false for a witness, and for a member that is still joining
+    std::string address = {};  // as in Member::peer
   };
   std::vector<Entry> present;          // includes this node while it is a member
   std::vector<MemberId> removed = {};  // CP: only committed removals

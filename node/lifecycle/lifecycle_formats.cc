@@ -34,6 +34,27 @@ constexpr auto kAsFounding = [](auto io, auto& founding) {
   io.flags(founding.complete);
 };
 
+void roster_fields(auto io, Like<Roster> auto& roster) {
+  io.list(roster.disks, kAsU64, Roster::kDisksMax);
+  io.list(roster.addresses, kAsU64, Roster::kAddressesMax);
+  io.flags(roster.complete);
+}
+
+void claim_fields(auto io, Like<MembershipClaim> auto& claim) {
+  io.u64(claim.cluster);
+  io.u64(claim.member);
+  io.u64(claim.disk);
+  io.flags(claim.joins, claim.has_data);
+  maybe_fields(io, claim.founding, kAsFounding);
+  io.varint(claim.members);
+  roster_fields(io, claim.roster);
+  io.list(claim.own, kAsU64);
+  io.list(claim.listed, [](auto each, auto& listed) {
+    each.u64(listed.member);
+    each.u64(listed.address);
+  });
+}
+
 constexpr auto kAsReplicaReport = [](auto io, auto& report) {
   io.varint(report.store);
   io.flags(report.filled);
@@ -47,7 +68,9 @@ void lifecycle_fields(auto io, Like<LifecycleRecord> auto& record) {
   io.flags(record.new_disk, record.was_damaged);
   io.map(record.filled, kAsVarint, [](auto each, auto& filled) { each.flags(filled); });
   io.bytes(record.conflict);
-  if (io.has_tail(!record.holders.empty())) io.list(record.holders, kAsU64);
+  if (!io.has_tail(!record.holders.empty() || !record.roster.empty())) return;
+  io.list(record.holders, kAsU64);  // release 0.4.0 ends here
+  if (io.has_tail(!record.roster.empty())) roster_fields(io, record.roster);
 }
 
 void lifecycle_fields(auto io, Like<LifecycleGreeting> auto& greeting) {
@@ -59,7 +82,9 @@ void lifecycle_fields(auto io, Like<LifecycleGreeting> auto& greeting) {
   auto& presence = io.content(greeting.presence);
   io.enumeration(presence.side, Presence::Side::kMajority);
   io.varint(presence.writes);
-  if (io.has_tail(bool(greeting.awaited))) io.u64(greeting.awaited);
+  if (!io.has_tail(greeting.awaited || greeting.claim)) return;
+  io.u64(greeting.awaited);  // release 0.4.0 ends here
+  if (io.has_tail(greeting.claim.has_value())) claim_fields(io, io.content(greeting.claim));
 }
 
 void lifecycle_fields(auto io, Like<LifecycleNotice> auto& notice) {

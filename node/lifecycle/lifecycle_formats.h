@@ -42,6 +42,42 @@ struct Founding {
   friend bool operator==(const Founding&, const Founding&) = default;
 };
 
+using AddressKey = std::uint64_t;  // the hash of a normalised HOST:PORT
+
+// The data directories and peer addresses that the members of a cluster have had, oldest first.
+struct Roster {
+  static constexpr std::size_t kDisksMax = 256, kAddressesMax = 512;
+
+  std::vector<NodeId> disks = {};
+  std::vector<AddressKey> addresses = {};
+  bool complete = false;  // it has once had a directory of every member
+
+  bool empty() const { return disks.empty() && addresses.empty(); }
+  friend bool operator==(const Roster&, const Roster&) = default;
+};
+
+// The evidence by which a node is admitted (node/lifecycle/admission.h).
+struct MembershipClaim {
+  struct Listed {
+    MemberId member;
+    AddressKey address = 0;
+    friend bool operator==(const Listed&, const Listed&) = default;
+  };
+
+  ClusterId cluster = {};
+  MemberId member = {};
+  NodeId disk = {};
+  bool joins = false;     // its first member list came from a running cluster
+  bool has_data = false;  // it has a founding, or a corrupted record
+  std::optional<Founding> founding = {};
+  std::uint64_t members = 0;
+  Roster roster = {};                // of an empty node: its directory and its member list
+  std::vector<AddressKey> own = {};  // at which this directory runs or has run
+  std::vector<Listed> listed = {};   // where it expects each present member
+  bool is_partial = false;           // not sent: it derives from a member list alone
+  friend bool operator==(const MembershipClaim&, const MembershipClaim&) = default;
+};
+
 struct LifecycleRecord {
   std::optional<Founding> founding = {};  // nullopt until the node has founded or met a cluster
   bool new_disk = false;                  // the node has never been ready on this directory
@@ -49,6 +85,7 @@ struct LifecycleRecord {
   std::string conflict = {};              // why the node must not serve again
   bool was_damaged = false;               // it replaces a damaged record; reset with new_disk
   std::vector<MemberId> holders = {};     // AP, until it has a founding: the peers that have data
+  Roster roster = {};                     // empty without a founding, and before release 0.5.0
   friend bool operator==(const LifecycleRecord&, const LifecycleRecord&) = default;
 };
 
@@ -67,6 +104,7 @@ struct LifecycleGreeting {
   bool was_damaged = false;   // as in its record
   std::optional<Presence> presence = {};  // nullopt before release 0.4.0
   MemberId awaited = {};  // a member with data, which keeps the empty sender from founding
+  std::optional<MembershipClaim> claim = {};  // nullopt before release 0.5.0
 };
 
 struct ReplicaReport {

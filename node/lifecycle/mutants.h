@@ -51,6 +51,17 @@ CAPSTAN_NODE_MUTANT(restored_cluster_ignored);   // its wiped first member keeps
 CAPSTAN_NODE_MUTANT(slow_founding_wins);         // a slow clock makes a second cluster the earlier
 CAPSTAN_NODE_MUTANT(lone_restore_ready);         // a restored member ignores its peers' refusals
 
+CAPSTAN_NODE_MUTANT(foreign_data_admitted);      // any later cluster counts as a lost disk
+CAPSTAN_NODE_MUTANT(foreign_list_admitted);      // so does an empty node with any member list
+CAPSTAN_NODE_MUTANT(any_address_admitted);       // or at any address
+CAPSTAN_NODE_MUTANT(former_address_listed);      // or at an address in outdated flags
+CAPSTAN_NODE_MUTANT(whole_cluster_merges);       // an earlier cluster on the same hosts merges
+CAPSTAN_NODE_MUTANT(restored_founding_trusted);  // two restores of one backup are one cluster
+CAPSTAN_NODE_MUTANT(known_disk_ignored);         // the members of a restored cluster cannot move
+CAPSTAN_NODE_MUTANT(former_address_forgotten);   // a rebuilt member does not know the first list
+CAPSTAN_NODE_MUTANT(stranger_refusal_counts);    // the refusals of strangers stop a member
+CAPSTAN_NODE_MUTANT(stranger_is_answered);       // an empty stranger learns how to join
+
 #undef CAPSTAN_NODE_MUTANT
 
 }  // namespace capstan::node::mutants

@@ -38,7 +38,10 @@ LifecycleOptions lifecycle_options(const EngineConfig& engine, Mode mode,
           .removed = config.removed,
           .id_from_flags = config.id_from_flags,
           .has_notices = bool(config.save),
-          .holder = config.holder};
+          .holder = config.holder,
+          .cluster = engine.cluster,
+          .addresses = config.addresses,
+          .has_cluster_list = config.has_cluster_list};
 }
 
 // A directory with data and without a record comes from an older release or from a restore. Those
@@ -58,7 +61,7 @@ MemberFacts members_of_log(const cp::Engine& log) {
     // A member can connect until its removal is committed.
     std::erase(facts.removed, member.id);
     const bool holds_data = !member.witness && config.is_voter(member.id);
-    facts.present.push_back({member.id, member.name, holds_data});
+    facts.present.push_back({member.id, member.name, holds_data, member.peer});
   }
   return facts;
 }
@@ -70,7 +73,7 @@ MemberFacts members_of_gossip(const ap::Members& members) {
     if (each.standing == ap::Standing::kRemoved) {
       facts.removed.push_back(member.id);
     } else {
-      facts.present.push_back({member.id, member.name, members.counts(member.id)});
+      facts.present.push_back({member.id, member.name, members.counts(member.id), member.peer});
     }
   }
   return facts;

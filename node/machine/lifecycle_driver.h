@@ -25,6 +25,8 @@ struct LifecycleConfig {
   std::function<Status(ByteView record)> save = {};
   bool accepted = false, removed = false, id_from_flags = false;  // see LifecycleOptions
   MemberId holder = {};
+  StartAddresses addresses = {};
+  bool has_cluster_list = false;
 };
 
 class LifecycleDriver {

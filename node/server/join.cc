@@ -28,6 +28,14 @@ constexpr Micros kRejoinPatience = 3 * kSecond;  // once TCP is connected
 constexpr std::string_view kFormOne =
     " To create a new cluster instead, list all members, including this node.";
 
+bool lists_most_of(const std::vector<ConfiguredMember>& list,
+                   const std::vector<ConfiguredMember>& members) {
+  const auto is_listed = [&](const ConfiguredMember& member) {
+    return std::ranges::any_of(list, [&](const auto& at) { return at.peer.overlaps(member.peer); });
+  };
+  return 2 * std::ranges::count_if(members, is_listed) > std::ssize(members);
+}
+
 // ---- By peer addresses --------------------------------------------------------------------------
 
 std::vector<net::ListenAddress> addresses_of(const std::vector<ConfiguredMember>& members,
@@ -46,6 +54,10 @@ std::expected<net::WhoIsThere, std::string> ask(net::Loop& loop, const ServeConf
                                                 net::PeerAsk::Rows rows = nullptr) {
   net::PeerOptions who = peer_connection_options(config);
   who.self = question.self;  // if it has been added
+  for (const ConfiguredMember& member : config.members) {
+    if (!question.shows_list) break;
+    who.members.push_back(net::peer_address(member.id, member.name, member.peer));
+  }
   std::expected<net::WhoIsThere, std::string> answer;
   const auto done = [&](auto said) {
     answer = std::move(said);
@@ -154,6 +166,18 @@ std::optional<std::string> join_denied(const Reply& reply, const AuthenticateReq
          "members add first.";
 }
 
+bool is_one_cluster(const ClusterAnswer& known, const ApiAnswer& answer,
+                    const std::vector<ConfiguredMember>& members) {
+  return answer.reply.header.cluster == known.cluster &&
+         (lists_most_of(members, known.members) || lists_most_of(known.members, members));
+}
+
+// A node adds itself only to the cluster whose member list it has checked.
+bool is_asked_cluster(const ApiAnswer& answer, const std::vector<ConfiguredMember>& members,
+                      const StartQuestion& question) {
+  return !question.cluster || is_one_cluster({question.cluster, question.members}, answer, members);
+}
+
 // An earlier start, an earlier attempt or the operator may have added this node already.
 ApiAnswer list_or_add(ApiClient& client, const Endpoint& at, const ServeConfig& config,
                       const StartQuestion& question) {
@@ -161,13 +185,38 @@ ApiAnswer list_or_add(ApiClient& client, const Endpoint& at, const ServeConfig& 
   const auto members = members_of(listed);
   const auto is_self = [&](const auto& member) { return is_own_address(config, member.peer); };
   if (question.kind != StartQuestion::Kind::kAddMember || !members ||
-      listed.reply.header.cluster != question.cluster || std::ranges::any_of(*members, is_self)) {
+      !is_asked_cluster(listed, *members, question) || std::ranges::any_of(*members, is_self)) {
     return listed;
   }
   Request add;
   add.body = MemberChangeRequest{.peer = to_text(config.members.front().peer),
                                  .witness = config.members.front().witness};
   return client.ask({at, "POST", "/api/v1/kv", net::encode_api_request(add)});
+}
+
+bool serves_clients_at(const ConfiguredMember& member, const HostPort& address) {
+  return std::ranges::any_of(member.client_urls, [&](const std::string& text) {
+    const std::optional<Url> url = url_of(text);
+    return url && same_address(*url, address);
+  });
+}
+
+// An address in --join at which another cluster answers. A former member or a proxy is no error.
+std::optional<HostPort> address_of_other_cluster(const ServeConfig& config,
+                                                 const AuthenticateRequest& login,
+                                                 const std::vector<HostPort>& addresses,
+                                                 const ClusterAnswer& cluster) {
+  for (const HostPort& address : addresses) {
+    const auto is_there = [&](const auto& member) { return serves_clients_at(member, address); };
+    if (std::ranges::any_of(cluster.members, is_there)) continue;
+    ApiClient client(kAskPatience, config.client_tls);
+    const Endpoint at{address, config.client_tls != nullptr};
+    if (log_in_to_join(client, at, login)) return address;  // this cluster has accepted the login
+    const ApiAnswer answer = client.ask({at, "GET", "/api/v1/members", ""});
+    const auto members = members_of(answer);
+    if (members && !is_one_cluster(cluster, answer, *members)) return address;
+  }
+  return std::nullopt;
 }
 
 StartAnswer ask_client_ports(const ServeConfig& config, const StartQuestion& question,
@@ -200,9 +249,17 @@ StartAnswer ask_client_ports(const ServeConfig& config, const StartQuestion& que
         if (failures.insert_or_assign(address, why).second) {
           trace(Level::kWarn, "join_failed", "cannot join through an address in --join: " + why);
         }
-      } else if (!question.cluster || reply.header.cluster == question.cluster) {
-        return ClusterAnswer{reply.header.cluster, *std::move(members), reply.mode,
-                             reply.epoch > Epoch{1}};
+      } else if (is_asked_cluster(answer, *members, question)) {
+        ClusterAnswer cluster{reply.header.cluster, *std::move(members), reply.mode,
+                              reply.epoch > Epoch{1}};
+        if (question.kind == StartQuestion::Kind::kAddMember) return cluster;
+        std::vector<HostPort> unasked = config.join_through;
+        std::erase_if(unasked,
+                      [&](const auto& it) { return it == address || failures.contains(it); });
+        const auto other = address_of_other_cluster(config, login, unasked, cluster);
+        if (!other) return cluster;
+        return std::unexpected("cannot join: " + to_text(address) + " and " + to_text(*other) +
+                               " in --join are members of two clusters. List only one cluster.");
       }
     }
     std::this_thread::sleep_for(std::chrono::milliseconds(200));  // then anew
@@ -232,7 +289,10 @@ StartAnswer ask_cluster(net::Loop& loop, const AuthenticateRequest& login,
 
 Status copy_base(net::Loop& loop, const ServeConfig& config, Base& base, ProbeResponder& probes) {
   std::vector<net::ListenAddress> others = addresses_of(other_members(config), config);
-  const StartQuestion question{StartQuestion::Kind::kPeers, {}, config.self, true};
+  const StartQuestion question{.kind = StartQuestion::Kind::kPeers,
+                               .self = config.self,
+                               .retries = true,
+                               .shows_list = true};
   // Several that join at once ask different members.
   const auto first =
       static_cast<std::ptrdiff_t>(config.self.value % std::max<std::size_t>(others.size(), 1));
@@ -250,7 +310,9 @@ Status copy_base(net::Loop& loop, const ServeConfig& config, Base& base, ProbeRe
     });
     Status staged = from ? probes.watch_disk([&] { return staging.flush(); })
                          : fail(ErrorCode::kIo, from.error());
-    if (staged && staging.count > 0 && from->cluster == config.cluster) {
+    // A member before release 0.5.0 also gives its snapshot to a node of another cluster.
+    if (staged && staging.count > 0 && from->cluster == config.cluster &&
+        lists_most_of(members_of(*from), other_members(config))) {
       trace(Level::kInfo, "copied", config.name + " received its initial snapshot from " + where,
             {{"rows", std::to_string(staging.count)}});
       return probes.watch_disk([&] { return base.install(); });

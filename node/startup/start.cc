@@ -46,6 +46,17 @@ std::vector<ConfiguredMember> stored_members(const ServeConfig& config, const Ma
   return members;
 }
 
+StartAddresses start_addresses(const StartPlan& plan) {
+  StartAddresses addresses{.own = {to_text(plan.address)}};
+  for (const ConfiguredMember& member : plan.config.members) {
+    addresses.first.push_back({member.id, to_text(member.peer)});
+    const auto given = std::ranges::find(plan.listed, member.name, &ConfiguredMember::name);
+    if (given == plan.listed.end() || member.name.empty()) continue;
+    addresses.flagged.push_back({member.id, to_text(given->peer)});
+  }
+  return addresses;
+}
+
 }  // namespace
 
 Result<StartPlan> prepare_start(FileSystem& files, ServeConfig flags, const AskCluster& ask) {
@@ -140,7 +151,9 @@ MachineConfig machine_config(FileSystem& files, const StartPlan& plan, const Ide
                     .accepted = config.mode == Mode::kAp && plan.bootstrap.accepted,
                     .removed = plan.bootstrap.removed,
                     .id_from_flags = identity.cluster == cluster_id(config.token, names),
-                    .holder = plan.holder};
+                    .holder = plan.holder,
+                    .addresses = start_addresses(plan),
+                    .has_cluster_list = config.joins};
   return with;
 }
 

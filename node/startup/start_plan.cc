@@ -82,7 +82,7 @@ class StartPlanner {
     return answer != answers_.end() ? &answer->second : nullptr;
   }
   StartQuestion ask_peers(bool retries) const {
-    return {kPeers, other_members(config_), config_.self, retries};
+    return {kPeers, other_members(config_), config_.self, retries, {}, !found_.identity};
   }
   ConfiguredMember& own_entry() {
     const auto self = std::ranges::find(config_.members, config_.name, &ConfiguredMember::name);
@@ -211,7 +211,8 @@ class StartPlanner {
     if (const auto obstacle = join_obstacle(config_, cluster)) return StartRefusal{*obstacle};
     if (!join(cluster)) {
       if (added != nullptr) return not_listed(cluster);
-      return StartQuestion{.kind = kAddMember, .cluster = cluster.cluster};
+      return StartQuestion{
+          .kind = kAddMember, .members = cluster.members, .cluster = cluster.cluster};
     }
     if (!cluster.has_switched) return {};
     const StartAnswer* peers = answer_to(kPeers);

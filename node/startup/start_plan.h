@@ -38,13 +38,14 @@ struct StartQuestion {
     kDialler,      // wait briefly for a member that dials this node; the answer lists only that one
     kPeers,        // ask the peer ports of `members`
     kListMembers,  // ask the client ports in --join
-    kAddMember,    // add this node to `cluster` through them, unless it is listed
+    kAddMember,    // add this node to `cluster` of `members` through them, unless it is listed
   };
   Kind kind;
   std::vector<ConfiguredMember> members = {};
   MemberId self = {};
   bool retries = false;  // kPeers: silence and refusals are not final
   ClusterId cluster = {};
+  bool shows_list = false;  // kPeers: a cluster answers only if it admits this node's member list
 };
 
 struct ClusterAnswer {

@@ -23,6 +23,7 @@
 #include "tests/sim/readiness_scenarios.h"
 #include "tests/sim/recovery_scenarios.h"
 #include "tests/sim/redelivery_scenarios.h"
+#include "tests/sim/second_cluster_scenarios.h"
 #include "tests/sim/startup_scenarios.h"
 
 namespace capstan::sim {
@@ -43,6 +44,28 @@ void check_scenario_catches(cp::Mutant mutant, const std::function<std::string()
   cp::Mutants::set(static_cast<int>(mutant));
   CHECK(scenario() != "");
   cp::Mutants::set(0);
+}
+
+TEST_CASE("cluster mutants: a name and an address prove no membership") {
+  namespace rule = node::mutants;
+  const auto shares_address = [](Mode mode, SecondCluster::Mistake mistake, bool restored) {
+    return [=] { return clusters_share_address(mode, mistake, restored, RealMember::kIsStopped); };
+  };
+  for (const Mode mode : {Mode::kCp, Mode::kAp}) {
+    check_scenario_catches(rule::foreign_list_admitted,
+                           shares_address(mode, SecondCluster::Mistake::kFoundedAtAddress, false));
+    check_scenario_catches(rule::restored_founding_trusted,
+                           shares_address(mode, SecondCluster::Mistake::kCopiedAddress, true));
+    for (bool* mutant : {&rule::any_address_admitted, &rule::former_address_listed}) {
+      check_scenario_catches(*mutant, [=] { return former_address_is_reused(mode); });
+    }
+    check_scenario_catches(rule::former_address_forgotten,
+                           [=] { return first_list_outlives_its_disks(mode); });
+    check_scenario_catches(rule::known_disk_ignored, [=] { return restored_members_move(mode); });
+  }
+  check_scenario_catches(rule::foreign_data_admitted, incomplete_cluster_moves_in);
+  check_scenario_catches(rule::stranger_refusal_counts, strangers_surround_member);
+  check_scenario_catches(rule::whole_cluster_merges, earlier_cluster_returns);
 }
 
 TEST_CASE("cluster mutants: recovery syncs the WAL before it records a gap") {

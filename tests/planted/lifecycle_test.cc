@@ -231,6 +231,22 @@ TEST_CASE("lifecycle mutants: a restored cluster stops its wiped member, but not
   });
 }
 
+TEST_CASE("lifecycle mutants: an empty stranger gets neither the member list nor a snapshot") {
+  check_caught(mutants::stranger_is_answered, [](LifecycleCluster& cluster) {
+    LifecycleNode& n3 = cluster.add_filled(3);
+    const auto is_answered = [&](PeerGreeting::Purpose purpose, const char* n2, const char* third) {
+      const PeerGreeting n1{{1}, "n1",  {},      "n1:2380", false,
+                            "",  false, purpose, {},        {"n1:2380", n2, third}};
+      return n3.lifecycle.admit(n1, nullptr, cluster.now).kind == PeerVerdict::Kind::kAccept;
+    };
+    using enum PeerGreeting::Purpose;
+    return is_answered(kMemberList, "n2:2380", "n3:2380") &&
+           is_answered(kSnapshot, "n2:2380", "n3:2380") &&
+           !is_answered(kMemberList, "other:2380", "n3:2380") &&
+           !is_answered(kSnapshot, "other:2380", "another:2380");
+  });
+}
+
 TEST_CASE("lifecycle mutants: a member that founded again stops") {
   check_caught(mutants::second_cluster, [](LifecycleCluster& cluster) {
     cluster.mode = Mode::kCp;

@@ -32,6 +32,7 @@
 #include "tests/sim/restart_check.h"
 #include "tests/sim/salvage_oracle.h"
 #include "tests/sim/script_users.h"
+#include "tests/sim/second_cluster.h"
 
 namespace capstan::sim {
 
@@ -107,11 +108,13 @@ class ApRun {
     lease_renewals_.start();
     replacer_.start();
     duplicates_.start();
+    second_cluster_.start();
     backups_.start();
     cluster_.faults->start();
     world().run_until(cluster_.options.chaos);
     if (world().failed()) return;
     duplicates_.stop();
+    second_cluster_.stop();
     cluster_.faults->heal();
     cluster_.net->calm();
     if (!cluster_.options.replace) stop_clients();
@@ -417,6 +420,7 @@ class ApRun {
   LeaseRenewals lease_renewals_{cluster_};
   DiskReplacer replacer_{cluster_};
   DuplicateRunner duplicates_{cluster_};
+  SecondCluster second_cluster_{cluster_};
   std::vector<int> members_;
   std::vector<std::string> left_in_;  // of the set under kShut, by member
 };

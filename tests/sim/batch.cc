@@ -186,6 +186,7 @@ std::vector<std::string> not_seen(Mode mode, const Counters& counters) {
                                     "lifecycle record damaged",
                                     "restored again",
                                     "duplicate refused",
+                                    "stranger refused",
                                     "old backup restored",
                                     "disk damaged after a membership change",
                                     "wall clock moved",

@@ -1,5 +1,7 @@
 #include "tests/sim/cluster.h"
 
+#include <utility>
+
 #include "core/util/hash.h"
 #include "tests/sim/lifecycle_oracle.h"
 #include "tests/sim/readiness_oracle.h"
@@ -13,6 +15,9 @@ Cluster::Cluster(std::uint64_t seed, Options drawn, Counters& counts, Hooks hook
     members_.push_back({MemberId{xxh3(name)}, name});
   }
   if (options.duplicate) members_.emplace_back();
+  for (std::size_t i = 0; options.second_cluster && std::cmp_less(i, options.nodes); ++i) {
+    members_.push_back({.id = members_[i].id, .name = members_[i].name, .foreign = true});
+  }
   hooks.started = [this, then = hooks.started](int node) {
     faults->node_started(node);
     then(node);
@@ -37,8 +42,15 @@ Cluster::Cluster(std::uint64_t seed, Options drawn, Counters& counts, Hooks hook
     duplicate = std::make_unique<SimNode>(world, options, counters, size(), members_, Hooks());
     ports.push_back(duplicate.get());
   }
+  while (ports.size() < members_.size()) {
+    const auto number = static_cast<int>(ports.size());
+    foreign.push_back(
+        std::make_unique<SimNode>(world, options, counters, number, members_, Hooks()));
+    ports.push_back(foreign.back().get());
+  }
   net = std::make_unique<SimNet>(world, options, counters, ports);
   for (auto& node : nodes) node->connect(*net);
+  for (auto& node : foreign) node->connect(*net);
   if (duplicate) duplicate->connect(*net);
   faults = std::make_unique<Faults>(world, options, counters, nodes, *net);
 }

@@ -52,6 +52,7 @@ class Cluster {
  public:
   Nodes nodes;
   std::unique_ptr<SimNode> duplicate;  // the machine of duplicate_runner.h, if there is one
+  Nodes foreign;                       // the machines of second_cluster.h
   std::unique_ptr<SimNet> net;
   std::unique_ptr<Faults> faults;
   Clients clients;

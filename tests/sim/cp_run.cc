@@ -25,6 +25,7 @@
 #include "tests/sim/refused_writes.h"
 #include "tests/sim/restart_check.h"
 #include "tests/sim/script_users.h"
+#include "tests/sim/second_cluster.h"
 #include "tests/sim/truth_keeper.h"
 #include "tests/sim/watchers.h"
 
@@ -79,10 +80,12 @@ class CpRun {
     refused_writes_.start();
     replacer_.start();
     duplicates_.start();
+    second_cluster_.start();
     world().after(world().rng.faults.between(0, kSecond), [this] { cluster_.faults->start(); });
     world().run_until(cluster_.options.chaos);
     if (world().failed()) return;
     duplicates_.stop();
+    second_cluster_.stop();
     cluster_.faults->heal();
     cluster_.net->calm();
     settle_members();
@@ -491,6 +494,7 @@ class CpRun {
   RefusedWrites refused_writes_{cluster_};
   DiskReplacer replacer_{cluster_};
   DuplicateRunner duplicates_{cluster_};
+  SecondCluster second_cluster_{cluster_};
   std::vector<int> members_;    // who must go on after the heal
   std::optional<int> witness_;  // and beside them
   std::size_t reached_ = 0;

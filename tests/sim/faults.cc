@@ -63,7 +63,7 @@ Faults::Faults(World& world, const Options& options, Counters& counters, Nodes& 
 void Faults::strike_elections() {
   net_.drop = [this](int from, int, const node::PeerMessage& message) {
     const auto* cp = std::get_if<cp::Message>(&message);
-    if (stopped_ || cp == nullptr) return false;
+    if (stopped_ || cp == nullptr || from >= std::ssize(nodes_)) return false;
     if (const auto* vote = std::get_if<cp::VoteReply>(&cp->body)) {
       if (options_.vote_crash && vote->granted && !vote->pre) crash_voter(from);
     } else if (std::holds_alternative<cp::Heartbeat>(cp->body) && cp->term > won_) {

@@ -12,6 +12,7 @@
 #include "tests/sim/disk_replacer.h"
 #include "tests/sim/duplicate_runner.h"
 #include "tests/sim/level_oracle.h"
+#include "tests/sim/second_cluster.h"
 
 namespace capstan::sim {
 namespace {
@@ -29,10 +30,12 @@ class LevelRun {
     if (cluster_.options.keyspaces) operate();
     replacer_.start();
     duplicates_.start();
+    second_cluster_.start();
     world().after(rng_.between(0, kSecond / 2), [this] { cluster_.faults->start(); });
     world().run_until(cluster_.options.chaos);
     if (world().failed()) return;
     duplicates_.stop();
+    second_cluster_.stop();
     cluster_.faults->heal();
     cluster_.net->calm();
     settle_members();
@@ -256,6 +259,7 @@ class LevelRun {
   LevelOracle oracle_{cluster_};
   DiskReplacer replacer_{cluster_};
   DuplicateRunner duplicates_{cluster_};
+  SecondCluster second_cluster_{cluster_};
   std::array<Client, 4> clients_{{{true}, {}, {}, {}}};
   std::vector<int> members_;
   bool stopped_ = false;

@@ -89,6 +89,7 @@ const Switch kSwitches[] = {
     CAPSTAN_SWITCH(node::mutants, old_copy_serves),
     CAPSTAN_SWITCH(node::mutants, duplicate_admitted),
     CAPSTAN_SWITCH(node::mutants, second_cluster),
+    CAPSTAN_SWITCH(node::mutants, foreign_list_admitted),
     CAPSTAN_SWITCH(node::mutants, removed_stays),
     CAPSTAN_SWITCH(node::mutants, loss_unnoticed),
     CAPSTAN_SWITCH(node::mutants, unacknowledged_is_loss),

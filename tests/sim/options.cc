@@ -56,6 +56,7 @@ constexpr Flag kOptionFlags[] = {
     {"rot", &Options::rot, 0.25, 0.1},
     {"salvage_crash", &Options::salvage_crash, 0, 0.3},
     {"scripts", &Options::scripts, 0.15, 0.1},
+    {"second_cluster", &Options::second_cluster, 0.15, 0.15},
     {"sequences", &Options::sequences, 0, 0.4},
     {"slow_process", &Options::slow_process, 0.45, 0.45},
     {"stall", &Options::stall, 0.45, 0.45},

@@ -113,6 +113,7 @@ struct Options {
   bool replace = false;    // an operator replaces every disk in turn (disk_replacer.h)
   bool restored = false;   // the founders start from a backup, and some are restored again
   bool duplicate = false;  // copies of running members start beside them
+  bool second_cluster = false;  // second_cluster.h
   bool upgrade = false;    // some members support only `old_version` until they restart
   ClusterVersion old_version = ClusterVersion::k1;
   bool sync_error = false, no_space = false;

@@ -39,7 +39,7 @@ RestoreSource::RestoreSource(const Options& options, const Nodes& nodes)
     const SimNode& node = nodes.at(i);
     members_.push_back({.id = node.id(),
                         .name = node.name(),
-                        .peer = node.name() + ":2380",
+                        .peer = node.address(),
                         .witness = options.witness && i == options.nodes - 1});
   }
 }

@@ -85,9 +85,18 @@ SimNode::~SimNode() { tear_down(); }
 // -1: of a member that is gone.
 int SimNode::index_of(MemberId id) const {
   for (std::size_t i = 0; i < members_.size(); ++i) {
-    if (members_[i].id == id) return static_cast<int>(i);
+    if (members_[i].id == id && members_[i].foreign == is_foreign()) return static_cast<int>(i);
   }
   return -1;
+}
+
+PeerUrls SimNode::listed_address(const std::string& member) const {
+  const auto host = hosts.find(member);
+  return {host != hosts.end() ? host->second : member, 2380};
+}
+
+std::string SimNode::address() const {
+  return new_address.empty() ? to_text(listed_address(name())) : new_address;
 }
 
 // A node keeps the list of the cluster's first start. A later member adds itself to it.
@@ -104,11 +113,25 @@ node::ServeConfig SimNode::flags() const {
     const MemberId first_id{xxh3(other)};
     if (other == name() ? first_id != id() : lists_only_itself) continue;
     config.members.push_back(
-        {first_id, other, {other, 2380}, {}, options_.witness && i == options_.nodes - 1});
+        {first_id, other, listed_address(other), {}, options_.witness && i == options_.nodes - 1});
   }
   config.joins = std::ranges::count(config.members, id(), &node::ConfiguredMember::id) == 0;
-  if (config.joins) config.members.push_back({id(), name(), {name(), 2380}, {}});
+  if (config.joins) config.members.push_back({id(), name(), listed_address(name()), {}});
   return config;
+}
+
+bool SimNode::answers(const SimNode& asker, const node::ServeConfig& given) const {
+  if (!running() || paused() || !machine()->lifecycle().formed() ||
+      net_->blocked(number(), asker.number()) || net_->blocked(asker.number(), number())) {
+    return false;
+  }
+  PeerGreeting greeting{.member = asker.id(),
+                        .name = asker.name(),
+                        .address = to_text(asker.listed_address(asker.name())),
+                        .purpose = PeerGreeting::Purpose::kMemberList};
+  for (const auto& member : given.members) greeting.listed.push_back(to_text(member.peer));
+  return machine()->admit(greeting, nullptr, clock(self().wall_offset)).kind ==
+         PeerVerdict::Kind::kAccept;
 }
 
 // The answers take no time, so no member dials meanwhile. A joining node always gets one, with the
@@ -117,11 +140,14 @@ node::StartAnswer SimNode::ask_cluster(const node::StartQuestion& question,
                                        const node::ServeConfig& given) const {
   if (given.joins) return node::ClusterAnswer{kCluster, given.members, options_.mode};
   for (const node::ConfiguredMember& listed : question.members) {
-    const SimNode& peer = *std::ranges::find(members_, listed.name, &SimMember::name)->node;
-    if (!peer.running() || peer.paused() || !peer.machine()->lifecycle().formed() ||
-        net_->blocked(number(), peer.number()) || net_->blocked(peer.number(), number())) {
-      continue;
-    }
+    const auto responder = std::ranges::find_if(members_, [&](const SimMember& other) {
+      const bool is_asked = other.foreign == is_foreign()
+                                ? other.name == listed.name && other.node->original_ == nullptr
+                                : other.node->address() == to_text(listed.peer);
+      return is_asked && other.node->answers(*this, given);
+    });
+    if (responder == members_.end()) continue;
+    const SimNode& peer = *responder->node;
     node::ClusterAnswer answer{peer.identity_.cluster, {}, peer.identity_.mode};
     answer.responder = peer.name();
     for (const Member& member : peer.machine()->members()) {
@@ -210,11 +236,12 @@ void SimNode::start() {
                                      std::move(data_.log.wal));
   node::MachineConfig config = node::machine_config(files_, plan_, identity);
   config.new_address = new_address;
+  config.lifecycle.addresses.own.push_back(address());
   config.consistency = options_.consistency;
   tune_engine(config.engine);
   config.order.clear();
   for (const SimMember& member : members_) {
-    config.order.push_back(member.id);
+    if (member.foreign == is_foreign()) config.order.push_back(member.id);
   }
   set_up_versions(config, identity);
   // The schedules that change users (guarded_keys.cc, ap_users.cc).
@@ -253,8 +280,9 @@ void SimNode::set_up_versions(node::MachineConfig& config, const Identity& ident
   version_recorder_ = {};
   config.on_activation = [this](ClusterVersion version) {
     counters_.add("cluster version activated");
-    const bool first = std::ranges::none_of(
-        members_, [&](const SimMember& other) { return other.versions.active >= version; });
+    const bool first = std::ranges::none_of(members_, [&](const SimMember& other) {
+      return other.foreign == is_foreign() && other.versions.active >= version;
+    });
     self().versions.active = version;
     for (const Member& member : first&& running() ? machine()->members() : std::vector<Member>{}) {
       const int index = index_of(member.id);
@@ -289,7 +317,7 @@ void SimNode::store_version() {
 
 bool SimNode::binary_is_too_old() const {
   return std::ranges::any_of(members_, [this](const SimMember& other) {
-    return other.versions.active > self().versions.supported;
+    return other.foreign == is_foreign() && other.versions.active > self().versions.supported;
   });
 }
 
@@ -450,9 +478,19 @@ void SimNode::duplicate(const SimNode& original) {
   restore(original.back_up());
 }
 
+bool SimNode::dials(const SimNode& other) const {
+  if (machine()->lifecycle().has_link(other.id())) return false;
+  return std::ranges::any_of(machine()->members(), [&](const Member& member) {
+    return member.id == other.id() && (member.peer == other.address() ||
+                                       to_text(listed_address(member.name)) == other.address());
+  });
+}
+
 bool SimNode::may_meet(const SimNode& other) const {
   const SimNode* original = other.original_;
-  if (original == nullptr) return true;
+  if (original == nullptr) {
+    return other.is_foreign() == is_foreign() || dials(other) || other.dials(*this);
+  }
   return original->id() == other.id() && links_.contains(original->number()) &&
          net_->linked(number(), original->number());
 }
@@ -631,8 +669,11 @@ void SimNode::deliver(int from, node::PeerMessage message) {
 }
 
 PeerGreeting SimNode::greeting() const {
-  const std::string address = new_address.empty() ? name() + ":2380" : new_address;
-  return {id(),    name(), machine()->config().engine.node, address, machine()->lifecycle().formed(),
+  return {id(),
+          name(),
+          machine()->config().engine.node,
+          address(),
+          machine()->lifecycle().formed(),
           machine()->greeting()};
 }
 
@@ -650,6 +691,7 @@ PeerVerdict SimNode::verdict_on(const SimNode& other) const {
   if (identity_.cluster != other.identity_.cluster) {
     PeerGreeting stranger = other.greeting();
     stranger.other_cluster = true;
+    stranger.purpose = PeerGreeting::Purpose::kMismatch;
     if (!other.lists_only_itself) machine()->admit(stranger, nullptr, clock(self().wall_offset));
     return {PeerVerdict::Kind::kRefuse, *net::mismatch(hello(), other.hello())};
   }
@@ -681,6 +723,11 @@ void SimNode::shake_hands(SimNode& other) {
     if (verdict.kind != PeerVerdict::Kind::kRefuse) continue;
     counters_.add("handshake refused");
     verdict.refusal.data = judge->machine()->lifecycle().stored_data();
+    verdict.refusal.lifecycle = judge->machine()->greeting();
+    if (judge->is_foreign() != judged->is_foreign()) {
+      counters_.add("stranger refused");
+      if (!judged->dials(*judge)) continue;
+    }
     world_.note(Kind::kText, static_cast<std::uint64_t>(judge->number()), 0, 0,
                 verdict.refusal.text);
     judged->post([by = judge->id(), why = std::move(verdict.refusal)](
@@ -705,6 +752,7 @@ void SimNode::open_link(const SimNode& other) {
     if (its.member == other.id()) link_down(earlier);
   }
   links_[peer] = other.greeting();
+  has_met_foreign_node_ = has_met_foreign_node_ || other.is_foreign() != is_foreign();
   post(
       [this, peer, greeting = links_[peer]](node::Machine& machine) {
         const SimMember& who = members_[static_cast<std::size_t>(peer)];

@@ -41,6 +41,7 @@ struct SimMember {
   NodeVersions versions = {};  // as its handshake would announce them
   Micros wall_offset = 0;
   SimNode* node = nullptr;
+  bool foreign = false;  // it belongs to the second cluster
 };
 
 // Whoever does not say who it is.
@@ -105,8 +106,11 @@ class SimNode final : public Node {
   std::shared_ptr<const struct Backup> back_up() const;
   // Takes the identity of a running member and a copy of its disk.
   void duplicate(const SimNode& original);
-  // False if `other` is a duplicate and this node has no link to its original.
+  // False if `other` is a duplicate and this node has no link to its original. Nodes of two
+  // clusters meet only if one dials the address of the other.
   bool may_meet(const SimNode& other) const;
+  bool is_foreign() const { return self().foreign; }
+  bool has_met_foreign_node() const { return has_met_foreign_node_; }  // by a link, in any life
   // Flips one bit that was once durable and has a valid group behind it. False: nothing to rot.
   bool rot();
 
@@ -149,6 +153,8 @@ class SimNode final : public Node {
   node::ServeConfig flags() const;
   bool lists_only_itself = false;  // from the next start on; this gives another cluster ID
   std::string new_address;  // announced at every start; empty: the node has not moved
+  std::map<std::string, std::string> hosts;  // by member, in the flags; the default is its name
+  std::string address() const;
 
   // Port
   void deliver(int from, node::PeerMessage message) override;
@@ -181,6 +187,9 @@ class SimNode final : public Node {
   // The transport's handshake: both lifecycles must accept the other node.
   void shake_hands(SimNode& other);
   PeerGreeting greeting() const;
+  PeerUrls listed_address(const std::string& member) const;
+  bool dials(const SimNode& other) const;
+  bool answers(const SimNode& asker, const node::ServeConfig& given) const;
   net::Hello hello() const;
   PeerVerdict verdict_on(const SimNode& other) const;
   void open_link(const SimNode& other);
@@ -197,6 +206,7 @@ class SimNode final : public Node {
   test::FaultFileSystem files_;
   std::vector<Change> first_rows_;  // for the next start on an empty disk
   std::uint64_t enforced_revision_ = 0;
+  bool has_met_foreign_node_ = false;
   StoreDamage damage_;
   Volume volume_;
   SimStores stores_{world_, options_, counters_, number(), [this] { return disk_host(); }};

@@ -5,12 +5,15 @@
 namespace capstan::net {
 
 TEST_CASE("refusal codec: the cause of a typed refusal does not depend on its text") {
-  for (std::uint8_t cause = 0; cause <= 7; ++cause) {
+  for (std::uint8_t cause = 0; cause <= 8; ++cause) {
     for (const char* text : {"", "n1 was removed from the cluster", "x: check --join"}) {
       const PeerRefusal sent{PeerRefusal::Cause{cause}, text, {300}, PeerData::kRestored};
       const std::string bytes = encode_refusal(sent);
       CHECK(decode_refusal(bytes) == sent);
-      CHECK(decode_refusal(bytes + "later fields") == sent);
+      PeerRefusal identified = sent;
+      identified.lifecycle = "greeting";
+      CHECK(encode_refusal(identified).starts_with(bytes));  // all that release 0.4.0 reads
+      CHECK(decode_refusal(encode_refusal(identified) + "later fields") == identified);
       for (std::size_t size = 0; size < bytes.size(); ++size) {
         CHECK(decode_refusal(bytes.substr(0, size)).cause == PeerRefusal::Cause::kOther);
       }

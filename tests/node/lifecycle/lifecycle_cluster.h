@@ -13,6 +13,17 @@ namespace capstan::node {
 inline constexpr GroupId kOnlyStore{1};
 inline const VersionVector kAllWrites{{Actor{{77}, 1}, Sequence{1000}}};
 
+inline std::string address_of_member(std::uint64_t member) {
+  return "n" + std::to_string(member) + ":2380";
+}
+
+inline StartAddresses addresses_of_members(std::uint64_t self, std::uint64_t listed) {
+  StartAddresses addresses{.own = {address_of_member(self)}};
+  for (std::uint64_t i = 1; i <= listed; ++i)
+    addresses.first.push_back({{i}, address_of_member(i)});
+  return addresses;
+}
+
 // A lifecycle with one store. The test sets what the store holds.
 struct LifecycleNode {
   LifecycleNode(Mode mode, std::uint64_t member, std::uint64_t disk_number,
@@ -24,14 +35,17 @@ struct LifecycleNode {
                    .name = "n" + std::to_string(member),
                    .disk = disk,
                    .run = ++runs,
-                   .id_from_flags = !record.founding || !record.founding->is_restored()},
+                   .id_from_flags = !record.founding || !record.founding->is_restored(),
+                   .addresses = addresses_of_members(member, listed)},
                   record) {
-    for (std::uint64_t i = 1; i <= listed; ++i) members.present.push_back({{i}});
+    for (std::uint64_t i = 1; i <= listed; ++i) {
+      members.present.push_back({{i}, "n" + std::to_string(i), true, address_of_member(i)});
+    }
     lifecycle.set_members(members);
     if (mode == Mode::kAp) lifecycle.store_opened(kOnlyStore, false);
   }
   PeerGreeting greeting() const {
-    return {id,   "n" + std::to_string(id.value),        disk, "host:" + std::to_string(disk.value),
+    return {id,   "n" + std::to_string(id.value),        disk, address_of_member(id.value),
             true, encode_lifecycle(lifecycle.greeting())};
   }
   bool ready() const { return lifecycle.assess(facts).ready(); }

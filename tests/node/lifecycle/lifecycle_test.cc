@@ -169,8 +169,19 @@ TEST_CASE_FIXTURE(LifecycleCluster, "lifecycle: a second process is refused if t
   CHECK(copy.ready());
 }
 
+TEST_CASE_FIXTURE(LifecycleCluster, "lifecycle: a linked member is no duplicate to an older node") {
+  LifecycleNode &n2 = add_filled(2), &n3 = add_filled(3), &alone = add_filled(2);
+  link(n2, n3);
+  for (LifecycleNode* node : {&n2, &alone}) {
+    node->lifecycle.refused({1}, true, {PeerRefusal::Cause::kDuplicate, "two"}, now);
+  }
+  run(kSecond);
+  CHECK(n2.ready());
+  CHECK(alone.lifecycle.state() == LifecycleState::kDuplicate);
+}
+
 TEST_CASE("lifecycle: the data of a refusing member prevents a founding, whatever the cause") {
-  for (std::uint8_t cause = 0; cause <= 7; ++cause) {
+  for (std::uint8_t cause = 0; cause <= 8; ++cause) {
     for (const PeerData data :
          {PeerData::kUnknown, PeerData::kNone, PeerData::kCluster, PeerData::kRestored}) {
       for (const bool links_first : {false, true}) {
@@ -242,7 +253,13 @@ TEST_CASE("lifecycle formats: the greeting of release 0.3.0 is a prefix, and has
   CHECK(decode_lifecycle_greeting(bytes).value().presence.value().writes == 300);
   greeting.awaited = {9};
   CHECK(encode_lifecycle(greeting).starts_with(bytes));
+  const std::string of_v4 = encode_lifecycle(greeting);
+  CHECK(!decode_lifecycle_greeting(of_v4).value().claim);
+  greeting.claim = {{1}, {2},       {3}, true, true, greeting.founding, 3, {{{3}}, {4}, true},
+                    {4}, {{{2}, 4}}};
+  CHECK(encode_lifecycle(greeting).starts_with(of_v4));
   CHECK(decode_lifecycle_greeting(encode_lifecycle(greeting) + "later").value().awaited.value == 9);
+  CHECK(decode_lifecycle_greeting(encode_lifecycle(greeting)).value().claim == greeting.claim);
   CHECK(!decode_lifecycle_greeting(bytes.substr(0, bytes.size() - 1)));
 }
 
@@ -253,6 +270,10 @@ TEST_CASE("lifecycle formats: a truncated value is rejected, and appended bytes 
   LifecycleRecord longest = record;
   longest.holders = {{7}, {8}};
   CHECK(encode_lifecycle(longest).starts_with(bytes));  // all that release 0.3.0 reads
+  const std::string of_v4 = encode_lifecycle(longest);
+  CHECK(decode_lifecycle_record(of_v4) == longest);
+  longest.roster = {{{3}}, {4}, true};
+  CHECK(encode_lifecycle(longest).starts_with(of_v4));
   CHECK(decode_lifecycle_record(encode_lifecycle(longest) + "later") == longest);
   for (std::size_t size = 0; size < bytes.size(); ++size) {
     CHECK(!decode_lifecycle_record(bytes.substr(0, size)));
