@@ -60,13 +60,19 @@ class Counter {
     std::ranges::for_each(slots_, take_all);
   }
 
-  // Takes what `part` is made of, and nothing else; the mark as above.
-  void reset(const Dot& dot, Counter part) {
-    const bool was_live = slot_of(dot.actor).live();
-    add(dot, 0);
-    if (!was_live) take_all(slot_of(dot.actor));
+  // Takes what `part` is made of, and nothing else. The counter gains no dot, so the caller must
+  // make the change known.
+  void remove(Counter part) {
     std::ranges::for_each(part.slots_, take_all);
     merge(part);
+  }
+  // Leaves the mark of a reset, and takes nothing. Returns false and changes nothing if the actor's
+  // slot is live: a new dot there is an addition, which wins over every concurrent reset.
+  [[nodiscard]] bool leave_mark(const Dot& dot) {
+    if (slot_of(dot.actor).live()) return false;
+    add(dot, 0);
+    take_all(slot_of(dot.actor));
+    return true;
   }
 
   // Commutative, associative, idempotent. Whether anything was new.

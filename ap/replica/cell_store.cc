@@ -227,7 +227,8 @@ void CellStore::notify(const std::string& key, const Cell* was, const Cell* is, 
     if (!latest.open() || (was != nullptr && latest_moment(*was)->ms == ms)) return;
     return key_events_.given_moment(ByteView(key).substr(expiry_set().size()), ms >= kNever);
   }
-  const bool only_marks_differ = was != nullptr && is != nullptr && (was->marked || is->marked) &&
+  const bool only_marks_differ = was != nullptr && is != nullptr &&
+                                 (was->marked || !is->siblings.empty()) &&
                                  hash_of(key, *was) == hash_of(key, *is);
   if (only_marks_differ) return;
   How how = cause == Cause::kExpiry ? How::kEnded : How::kErased;

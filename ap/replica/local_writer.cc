@@ -122,36 +122,35 @@ void LocalWriter::restore_slot(const std::string& key, const CounterSlot& slot) 
   merge_counter(key, part, false, false);
 }
 
-// A marker in the local slot carries the change to the peers.
+// A sync finds a changed cell by a new dot. That dot must not look like an addition, so it goes
+// into the local slot only if the slot is empty. Otherwise the siblings are written again.
 void LocalWriter::merge_counter(const std::string& key, const Counter& part, bool resets,
                                 bool expiry) {
+  CAPSTAN_ASSERT(!part.empty() && takes_marks(key));
   const Bucket bucket = bucket_of(key);
   const Dot dot = begin_write(bucket);
   const std::optional<Cell> old = cells_.load(key);
   Cell cell = old.value_or(Cell{});
-  // The reset extends the local slot. If it takes that slot whole, it must take the extension too.
-  Counter taken = part;
-  const CounterSlot* own = cell.counter.find(dot.actor);
-  if (const CounterSlot* named = part.find(dot.actor);
-      own != nullptr && own->live() && named != nullptr && named->last == own->last) {
-    CounterSlot extended = *own;
-    extended.last = dot.sequence;
-    taken.take(extended);
-  }
-  if (own != nullptr && own->live()) {
-    cells_.books().counted(own->dot(), dot);
-  } else if (own != nullptr) {
+  if (const CounterSlot* own = cell.counter.find(dot.actor); own != nullptr && !own->live()) {
     cells_.books().superseded(own->dot());
   }
-  cell.counter.reset(dot, resets ? std::move(taken) : Counter());
-  if (!resets) cell.counter.merge(part);
+  if (resets) {
+    cell.counter.remove(part);
+  } else {
+    cell.counter.merge(part);
+  }
+  bool holds_dot = cell.counter.leave_mark(dot);
+  if (mutants::cleanup_adds && !std::exchange(holds_dot, true)) cell.counter.add(dot, 0);
   Update update;
   update.ends = expiry;
   update.counts = true;
   update.stamp = causal_.draw_stamp();
-  update.counter.take(*cell.counter.find(dot.actor));
+  if (holds_dot) update.counter.take(*cell.counter.find(dot.actor));
   for (const CounterSlot& slot : part.slots()) update.counter.take(*cell.counter.find(slot.actor));
   finish_write(bucket, key, std::move(cell), old, update);
+  if (holds_dot) return;
+  cells_.books().merged(dot);
+  answer_marks(key);
 }
 
 Dot LocalWriter::add(const std::string& key, const Amount& by, CounterKind kind) {
@@ -308,16 +307,7 @@ void LocalWriter::remove_part(const std::string& key, const Cell& cell, const Ce
   if (trial_ != nullptr) {
     Cell rest = cell;
     rest.deletes |= part.has_register;
-    if (!part.counter.empty()) {
-      // The reset marker of a real write does not change what a reader sees.
-      Counter taken;
-      for (CounterSlot slot : part.counter.slots()) {
-        slot.seen = slot.last;
-        slot.taken = slot.total;
-        taken.take(slot);
-      }
-      rest.counter.merge(taken);
-    }
+    rest.counter.remove(part.counter);  // the dot of a real write does not change what is read
     trial_store(key, rest);
     return;
   }

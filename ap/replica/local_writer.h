@@ -49,7 +49,8 @@ class LocalWriter {
   Dot add_up_to(const std::string& key, const std::string& sum, CounterKind kind);
   void discard_additions(const std::string& key, const Dot& winner);
   Dot assign(const std::string& key, std::optional<std::string>&& value, bool expiry = false);
-  // Deletes `part` of a counter, whether or not this replica has that part.
+  // Deletes `part` of a counter, whether or not this replica has that part. The other slots keep
+  // their dots, so a concurrent removal or expiry of them stays complete.
   void reset(const std::string& key, const Counter& part, bool expiry = false);
   // Merges the slot of a retired actor into a counter (ap/replica/rebuild.h).
   void restore_slot(const std::string& key, const CounterSlot& slot);

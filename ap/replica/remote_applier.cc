@@ -84,6 +84,9 @@ void RemoteApplier::apply(Delta& delta) {
       cell.value = std::move(update.value);
     }
     cell.counter = std::move(update.counter);
+    if (update.counts && std::ranges::count(cell.counter.slots(), dot, &CounterSlot::dot) == 0) {
+      cells_.books().merged(dot);  // a partial reset that no cell names
+    }
     const Source source = update.ends ? Source::kExpiryDelta : Source::kDelta;
     merge(bucket, update.key, std::move(cell),
           {source,

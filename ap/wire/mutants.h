@@ -102,6 +102,7 @@ CAPSTAN_AP_MUTANT(suspension_salvaged);  // a suspended TTL returns and is never
 CAPSTAN_AP_MUTANT(edit_expires_in_salvage);  // an APPEND expires with the string that it extended
 CAPSTAN_AP_MUTANT(kept_ttl_unsalvaged);  // a string loses the suspended TTL that its SET has kept
 CAPSTAN_AP_MUTANT(late_time_outlasted);  // expired contents take the TTL of a concurrent window
+CAPSTAN_AP_MUTANT(cleanup_adds);  // the removal of expired increments counts as an addition
 
 CAPSTAN_AP_MUTANT(excluded_member_collects);  // it drops a tombstone before its orphan report
 CAPSTAN_AP_MUTANT(lone_joiner_collects);  // it garbage-collects before it knows the members

@@ -133,9 +133,15 @@ TEST_CASE("counter: what one actor added is taken away, and nothing else") {
   const Counter old = a;
   Counter b, c;
   b.add(dot(2, 1), 3);
-  b.reset(dot(2, 2), old);
+  Counter removed = b;
+  removed.reset(dot(4, 1));
+  b.remove(old);
+  CHECK(!b.leave_mark(dot(2, 2)));
   CHECK(b.value() == 3);
-  c.reset(dot(3, 1), old);
+  removed.merge(b);
+  CHECK(!removed.live());
+  c.remove(old);
+  CHECK(c.leave_mark(dot(3, 1)));
   CHECK(!c.live());
   c.merge(a);
   CHECK(!c.live());

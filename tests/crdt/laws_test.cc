@@ -259,7 +259,7 @@ TEST_CASE("expiry register: seals remove exactly the increments that they saw, i
     outlasted.back().seen = ExpiryContext((sides[0] + sides[1] + sides[2]).seen);
     REQUIRE(sealed_part(outlasted, cell, true).empty());
 
-    cell.counter.reset(dot_of(9, 1), part.counter);
+    cell.counter.remove(part.counter);
     REQUIRE(sealed_part(seals, cell, true).empty());
   }
 }

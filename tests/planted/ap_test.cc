@@ -8,6 +8,7 @@
 
 #include "ap/engine/mutants.h"
 #include "ap/engine/stop_handover.h"
+#include "tests/ap/engine/cleanup_scenarios.h"
 #include "tests/ap/engine/late_write_scenarios.h"
 #include "tests/ap/engine/next_window_scenarios.h"
 #include "tests/ap/engine/recovery_scenarios.h"
@@ -161,6 +162,8 @@ TEST_CASE("mutants: every broken rule of the replica is caught") {
       {&mutants::deletion_covers_old_copy, old_copy_meets_large_delete},
       {&mutants::passed_renewal_restores, expiry_meets_passed_renewal},
       {&mutants::next_window_saves_restored, [] { return NextWindowRun().problem(); }},
+      {&mutants::cleanup_adds, [] { return removal_meets_cleanup(kSlotTypes.front(), 1); }},
+      {&mutants::cleanup_adds, [] { return deadline_meets_cleanup(kSlotTypes.front()); }},
       {&mutants::held_write_counts_expired, survivor_is_renewed_in_next_window},
       {&mutants::edit_keeps_old_string, [] { return SuspendedStringRun().problem(); }},
       {&mutants::put_drops_suspension,

@@ -13,6 +13,7 @@ constexpr int kRenewalClients = 4;
 constexpr Micros kLongTtl = 1'000'000 * kSecond;  // longer than any clock is wrong by
 constexpr Micros kNoTtl = 2 * kLongTtl;           // PERSIST
 constexpr Micros kDeadlineRounding = 2 * kMillisecond;
+constexpr const char* kReused = "reused";
 
 RequestOp command_op(std::vector<std::string> args) { return {DataRequest{std::move(args)}}; }
 
@@ -132,6 +133,13 @@ void Renewals::refuse_write(Key& key, int node) {
 void Renewals::send(Key& key, int node, bool adds, Micros ttl) {
   Step step{node, cluster_.world.now(), may_renew_late(cluster_.node(node)), {}, ttl};
   TxnRequest txn = txn_of({});
+  if (key.type == Type::kHash || key.type == Type::kSet || key.type == Type::kSortedSet) {
+    if (adds && reuse_rng_.chance(0.7)) step.reuse = Reuse::kAdds;
+    if (step.reuse == Reuse::kNone && key.first_write && reuse_rng_.chance(0.7)) {
+      step.reuse = Reuse::kRemoves;
+    }
+    if (step.reuse != Reuse::kNone) txn.success.push_back(reuse_of(key, step.reuse));
+  }
   if (adds) {
     step.element = std::to_string(key.elements++);
     txn.success.push_back(addition(key, *step.element));
@@ -157,17 +165,26 @@ void Renewals::note_reply(Key& key, const Step& step, const Reply& reply) {
   key.history += "\n    " + std::to_string(step.start) + '-' + std::to_string(now) + ' ' +
                  cluster_.node(step.node).name() + (step.may_be_late ? " (provisional)" : "") +
                  (step.element ? " adds " + *step.element : "") +
+                 (step.reuse == Reuse::kAdds ? " and the reused element" : "") +
+                 (step.reuse == Reuse::kRemoves ? " removes the reused element" : "") +
                  (step.ttl > 0 ? " TTL " + std::to_string(step.ttl) : "") + ' ' +
                  std::string(to_text(reply.outcome)) + ':';
   if (reply.outcome == Outcome::kFailed) return;
   const bool is_late = key.first_write && step.start > key.last_deadline;
   key.has_lapsed = key.has_lapsed || is_late;
   if (!key.first_write) key.first_write = step;
+  if (step.reuse == Reuse::kAdds) key.reused.push_back({step});
   bool renews = step.ttl > 0, is_unaware = true;
   if (is_acknowledged(reply)) {
     const std::vector<ResponseOp>& responses = std::get<TxnResult>(reply.body).responses;
-    const Elements found = elements_in(key, responses.back());
+    Elements found = elements_in(key, responses.back());
     for (const std::string& element : found) key.history += ' ' + element;
+    found.erase(kReused);  // a removal takes back the promise of a renewal
+    if (step.reuse == Reuse::kRemoves && words_of(responses.front()).front() == "1") {
+      for (ReusedAddition& one : key.reused) {
+        if (found.contains(*one.write.element) && !one.removal) one.removal = step;
+      }
+    }
     renews = renews && words_of(responses[responses.size() - 2]) == std::vector<std::string>{"1"};
     fail(key, check(key, step, found, false));
     is_unaware = !found.contains(*key.first_write->element);
@@ -179,7 +196,7 @@ void Renewals::note_reply(Key& key, const Step& step, const Reply& reply) {
   key.has_unaware_write = key.has_unaware_write || (step.element && is_unaware);
   if (!renews) return;
   // An unverified clock does not expire the key that a write updates, so this renewal is in time.
-  if (step.may_be_late && step.element) key.has_lapsed = false;
+  if (step.may_be_late && (step.element || step.reuse == Reuse::kRemoves)) key.has_lapsed = false;
   key.last_deadline = std::max(key.last_deadline, now + step.ttl + kDeadlineRounding);
   key.later_writes.clear();
 }
@@ -208,6 +225,21 @@ std::string Renewals::check(const Key& key, const Step& read, const Elements& fo
   return "";
 }
 
+// The addition of the first write expires with the other element of that write.
+std::string Renewals::check_removals(const Key& key, const Elements& found) const {
+  const auto is_intact = [&](const Step& step) {
+    return !cluster_.faults->may_have_altered(step.node, step.start);
+  };
+  const auto is_gone = [&](const ReusedAddition& one) {
+    const bool has_expired = one.write.element == key.first_write->element &&
+                             !found.contains(*one.write.element) && !cluster_.options.clock;
+    return is_intact(one.write) && (has_expired || (one.removal && is_intact(*one.removal)));
+  };
+  if (key.reused.empty() || !std::ranges::all_of(key.reused, is_gone)) return "";
+  cluster_.counters.add("removals of reused elements checked");
+  return found.contains(kReused) ? "the reused element is back after its removal" : "";
+}
+
 void Renewals::fail(const Key& key, const std::string& problem) {
   if (problem.empty()) return;
   constexpr std::array kTypeNames{"string", "counter", "hash", "set", "sorted set", "list"};
@@ -232,6 +264,17 @@ RequestOp Renewals::addition(const Key& key, const std::string& element) {
       return command_op({"rpush", key.name, element});
   }
   std::unreachable();
+}
+
+// All three types store the element in counter slots.
+RequestOp Renewals::reuse_of(const Key& key, Reuse reuse) {
+  if (reuse == Reuse::kRemoves) {
+    const char* name = key.type == Type::kHash ? "hdel" : key.type == Type::kSet ? "srem" : "zrem";
+    return command_op({name, key.name, kReused});
+  }
+  if (key.type == Type::kHash) return command_op({"hincrby", key.name, kReused, "1"});
+  if (key.type == Type::kSet) return command_op({"sadd", key.name, kReused});
+  return command_op({"zincrby", key.name, "1", kReused});
 }
 
 RequestOp Renewals::read_of(const Key& key) {
@@ -269,7 +312,10 @@ void Renewals::verify(const std::vector<int>& members) {
       const auto problem = [&]() -> std::string {
         const Step read{node, cluster_.world.now(), false};
         const auto result = requests_.insist(node, txn_of({read_of(key)}));
-        return result ? check(key, read, elements_in(key, result->responses.front()), true) : "";
+        if (!result) return "";
+        const Elements found = elements_in(key, result->responses.front());
+        const std::string broken = check(key, read, found, true);
+        return broken.empty() ? check_removals(key, found) : broken;
       };
       fail(key, lasting_problem(cluster_, problem));
     }

@@ -2,12 +2,16 @@
 //
 // A client has its key to itself and sends one request at a time. It renews the key mostly on one
 // node. It also writes to any node, which may have missed the renewals, and some of those writes
-// are refused. Each write adds an element of its own, and no client deletes or overwrites one.
+// are refused. Each write adds an element of its own, which no client deletes or overwrites. A
+// hash, set or sorted set also has a reused element, which any write can add and any request can
+// remove.
 //
 //   renewed       Until its deadline, a renewal keeps every element that its node held: on that
 //                 node at all times, and on every member after the heal.
 //   not renewed   Once every deadline has passed, no node shows the elements of the first write
 //                 again, and a later write stays.
+//   removed       The reused element is absent after the heal if each addition has been removed by
+//                 a node that showed it.
 //
 // A renewal may be lost with a lost or corrupted disk of its node. With wrong clocks, only PERSIST
 // and TTLs of days are checked. The guarantee needs cluster version 4.
@@ -66,7 +70,9 @@ std::string lasting_problem(Cluster& cluster, const std::function<std::string()>
 class Renewals {
  public:
   explicit Renewals(Cluster& cluster)
-      : cluster_(cluster), rng_(named_stream(cluster.world.seed(), "renewal clients")) {}
+      : cluster_(cluster),
+        rng_(named_stream(cluster.world.seed(), "renewal clients")),
+        reuse_rng_(named_stream(cluster.world.seed(), "reused elements")) {}
 
   // Runs until the faults end.
   void start();
@@ -79,12 +85,19 @@ class Renewals {
  private:
   using Elements = RenewalPromises::Elements;
   enum class Type : std::uint8_t { kString, kCounter, kHash, kSet, kSortedSet, kList };
+  enum class Reuse : std::uint8_t { kNone, kAdds, kRemoves };
   struct Step {
     int node;
     Micros start;
     bool may_be_late;
     std::optional<std::string> element = {};  // that it adds
     Micros ttl = 0;                           // that it sets
+    Reuse reuse = Reuse::kNone;
+  };
+  // An addition of the reused element. A node has it if it shows the element of the same write.
+  struct ReusedAddition {
+    Step write;
+    std::optional<Step> removal = {};
   };
   struct Key {
     std::string name;
@@ -101,6 +114,7 @@ class Renewals {
     bool has_lapsed = false;              // every deadline had passed at some time
     std::vector<Step> later_writes = {};  // acknowledged, and begun after `last_deadline`
     bool has_unaware_write = false;       // made without the first element
+    std::vector<ReusedAddition> reused = {};
     std::string history = {};
   };
 
@@ -112,13 +126,15 @@ class Renewals {
   void note_reply(Key& key, const Step& step, const Reply& reply);
   std::string check(const Key& key, const Step& read, const Elements& found,
                     bool has_converged) const;
+  std::string check_removals(const Key& key, const Elements& found) const;
   void fail(const Key& key, const std::string& problem);
   static RequestOp addition(const Key& key, const std::string& element);
+  static RequestOp reuse_of(const Key& key, Reuse reuse);
   static RequestOp read_of(const Key& key);
   static Elements elements_in(const Key& key, const ResponseOp& response);
 
   Cluster& cluster_;
-  Rng rng_;
+  Rng rng_, reuse_rng_;
   OpenRequests requests_{cluster_};
   std::deque<Key> keys_;
 };
