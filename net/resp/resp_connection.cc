@@ -91,12 +91,14 @@ void RespSession::client(const RespArgs& args) {
     return reject("ERR CLIENT SETINFO supports only LIB-NAME name and LIB-VER version");
   }
   if (is("getname")) {
-    return run_local(args,
-                     [this](RespWriter& out) { name_.empty() ? out.null() : out.bulk(name_); });
+    return describe(args, [this](RespWriter& out, const RespArgs&) {
+      name_.empty() ? out.null() : out.bulk(name_);
+    });
   }
   if (is("id")) return run_local(args, [this](RespWriter& out) { out.number(id_); });
   if (is("info") && args.size() == 2) {
-    return run_local(args, [this](RespWriter& out) { out.verbatim(client_info().line()); });
+    return describe(
+        args, [this](RespWriter& out, const RespArgs&) { out.verbatim(client_info().line()); });
   }
   if (is("list")) return describe(args, std::bind_front(&RespSession::list_clients, this));
   if (is("kill")) {
@@ -150,7 +152,10 @@ void RespSession::list_clients(RespWriter& out, const RespArgs& args) {
   const auto clients = select_clients(ClientFilter::of_list(args));
   if (!clients) return out.error(clients.error());
   std::string text;
-  for (const RespSession* session : *clients) text += session->client_info().line();
+  for (const RespSession* session : *clients) {
+    text += session->client_info().line();
+    if (text.size() > context().options.reply_bytes_max) break;  // the caller refuses the reply
+  }
   out.verbatim(text);
 }
 

@@ -29,7 +29,7 @@ void RespSession::eval(const RespArgs& args, bool by_digest, Kind kind) {
   // The engine of a witness refuses a script like any other command, and names the data members.
   if (refusal && refusal->reason != Reason::kWitness) return refuse(*std::move(refusal));
   auto call = parse_eval(args, cached, by_digest && !refusal);
-  if (!call) return run_local(args, [text = call.error()](RespWriter& out) { out.error(text); });
+  if (!call) return fail(args, std::string(call.error()));
   if (!by_digest && !refusal) call->shared = cache.add(call->source);
   call->read_only = kind == Kind::kRead;
   call->protocol = version_;
@@ -80,7 +80,8 @@ void RespSession::script(const RespArgs& args) {
   } else {
     return reject("ERR SCRIPT supports only LOAD script, EXISTS sha1..., FLUSH and KILL");
   }
-  run_local(args, [reply = std::move(reply)](RespWriter& later) { later.raw(reply); });
+  const std::size_t bytes = reply.size();
+  run_local(args, [reply = std::move(reply)](RespWriter& later) { later.raw(reply); }, bytes);
 }
 
 }  // namespace capstan::net

@@ -373,6 +373,11 @@ void RespSession::start(Kind kind, Request&& request) {
   reads_behind_write_ = kind == Kind::kRead ? reads_behind_write_ + 1 : 0;
   const Kind ordered_as = request.follows_write && kind == Kind::kRead ? Kind::kWrite : kind;
   slot.charge = begin_request(request.body, ordered_as == Kind::kWrite);
+  if (slot.steps && slot.steps->bytes > 0) {
+    const auto held = static_cast<std::uint32_t>(std::min<std::size_t>(slot.steps->bytes, INT_MAX));
+    account().add(MemoryUse::kPending, held);
+    slot.charge.bytes += held;
+  }
   update_account();
   count_pending(ordered_as);
   if (ordered_as != kind) {

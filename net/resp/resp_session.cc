@@ -62,6 +62,12 @@ RespPlan local_plan(std::move_only_function<void(RespWriter&)> reply) {
   return {{}, [reply = std::move(reply)](RespWriter& out, TxnResult&) mutable { reply(out); }};
 }
 
+// After a MULTI that was refused for lack of a login, these commands run as usual.
+bool ends_refused_transaction(const RespCommand& command) {
+  constexpr std::array kNames{"auth", "discard", "exec", "hello", "multi", "quit", "reset"};
+  return std::ranges::count(kNames, command.name) > 0;
+}
+
 // `subscribed`: the reply has the form of a message.
 void reply_to_ping(RespWriter& out, const std::vector<std::string>& args, bool subscribed) {
   if (args.size() > 2) return out.error("ERR wrong number of arguments for 'ping' command");
@@ -147,6 +153,12 @@ void RespSession::run(const RespCommand* found, const RespArgs& args) {
                      "': only (P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING / QUIT / RESET are allowed "
                      "in this context");
   }
+  if (transaction_.is_refused()) {
+    if (!ends_refused_transaction(*found)) {
+      return say_error("NOAUTH the MULTI before this command had no login. Send AUTH");
+    }
+    transaction_ = {};
+  }
   if (found->plan != nullptr || (found->flags & RespCommand::kDatabase) != 0) {
     if (const char* error = database_error()) return reject(error);
   }
@@ -197,9 +209,17 @@ void RespSession::run_with_plan(const RespCommand& command, const RespArgs& args
   fail(args, plan.error());
 }
 
-void RespSession::run_local(const RespArgs& args,
-                            std::move_only_function<void(RespWriter&)> reply) {
-  in_multi() ? queue(local_plan(std::move(reply)), Kind::kRead, args) : say(std::move(reply));
+void RespSession::run_local(const RespArgs& args, std::move_only_function<void(RespWriter&)> reply,
+                            std::size_t text_bytes) {
+  if (!in_multi()) return say(std::move(reply));
+  transaction_.reserve_reply(kShortReplyBytes + text_bytes);
+  queue(local_plan(std::move(reply)), Kind::kRead, args);
+}
+
+std::optional<std::string> RespSession::missing_login() const {
+  std::optional<Refusal> refusal = token_.empty() ? login_refusal() : std::nullopt;
+  if (!refusal || refusal->reason != Reason::kUserEmpty) return std::nullopt;
+  return error_of(refused(*std::move(refusal)));
 }
 
 Planned RespSession::plan_of(const RespCommand& command, const RespArgs& args) const {
@@ -238,13 +258,18 @@ void RespSession::queue(RespPlan plan, Kind kind, const RespArgs& args, bool sta
 }
 
 void RespSession::exec(const RespArgs&) {
-  if (!in_multi()) return say_error("ERR EXEC without MULTI");
+  if (!in_multi()) {
+    const std::optional<std::string> error = missing_login();
+    return say_error(error ? "EXECABORT Transaction discarded because of: " + *error
+                           : "ERR EXEC without MULTI");
+  }
   auto joined = std::exchange(transaction_, {}).join(context().handler.cluster_version());
   if (!joined) return say_error(std::move(joined.error()));
   TxnRequest& all = joined->request;
   const bool watches = !all.compare.empty();
   if (all.success.empty() && !watches) return say([](RespWriter& out) { out.array(0); });
-  Steps steps{std::move(joined->say), nullptr, watches, std::move(joined->detach)};
+  Steps steps{std::move(joined->say), nullptr, watches, std::move(joined->detach),
+              joined->local_bytes};
   if (joined->status) {
     joined->status->add_probes(all, [this](const std::string& key) {
       return is_permitted(RangeRequest{.range = {key, ""}});
@@ -256,14 +281,19 @@ void RespSession::exec(const RespArgs&) {
 
 void RespSession::multi(const RespArgs&) {
   if (in_multi()) return say_error("ERR MULTI calls can not be nested");
+  if (std::optional<std::string> error = missing_login()) {
+    transaction_.open_refused();
+    return say_error(*std::move(error));
+  }
   transaction_.open({.commands = ordered_ops_max(context().handler.cluster_version()),
                      .request_bytes = command_bytes_max(),
-                     .message_bytes = context().options.request_bytes_max});
+                     .message_bytes = context().options.request_bytes_max,
+                     .reply_bytes = context().options.reply_bytes_max});
   say_ok();
 }
 
 void RespSession::discard(const RespArgs&) {
-  if (!in_multi()) return say_error("ERR DISCARD without MULTI");
+  if (!in_multi()) return say_error(missing_login().value_or("ERR DISCARD without MULTI"));
   transaction_ = {};
   say_ok();
 }
@@ -315,14 +345,16 @@ void RespSession::watch(const RespArgs& args) {
 // ---- Of the connection --------------------------------------------------------------------------
 
 void RespSession::ping(const RespArgs& args) {
-  run_local(args, [own = std::vector<std::string>(args.begin(), args.end()),
-                   subscribed = listener_ && version_ == 2](RespWriter& out) {
+  auto reply = [own = std::vector<std::string>(args.begin(), args.end()),
+                subscribed = listener_ && version_ == 2](RespWriter& out) {
     reply_to_ping(out, own, subscribed);
-  });
+  };
+  run_local(args, std::move(reply), args.back().size());
 }
 
 void RespSession::echo(const RespArgs& args) {
-  run_local(args, [text = std::string(args[1])](RespWriter& out) { out.bulk(text); });
+  const ByteView text = args[1];
+  run_local(args, [own = std::string(text)](RespWriter& out) { out.bulk(own); }, text.size());
 }
 
 void RespSession::time(const RespArgs& args) { run_local(args, reply_with_time); }
@@ -372,16 +404,13 @@ void RespSession::describe(const RespArgs& args,
   // As in Redis, an unknown subcommand or a missing permission aborts the transaction.
   std::string trial;
   RespWriter trial_out(trial, version_);
-  write(trial_out, args);
+  if (transaction_.has_reply_room()) write(trial_out, args);
   if (trial.starts_with('-')) return reject(trial.substr(1, trial.size() - 3));
-  transaction_.charge(trial.size());  // no request budget covers this reply
-  run_local(args, [own = std::vector<std::string>(args.begin(), args.end()),
-                   write = std::move(write), trial = std::move(trial)](RespWriter& out) {
-    std::string reply;
-    RespWriter current(reply, out.version());
-    write(current, {own.begin(), own.end()});
-    out.raw(current.over_limit() ? trial : reply);  // the other commands have been applied
-  });
+  auto again = [own = std::vector<std::string>(args.begin(), args.end()),
+                write = std::move(write)](RespWriter& out) {
+    write(out, {own.begin(), own.end()});
+  };
+  queue(transaction_.plan_description(std::move(trial), std::move(again)), Kind::kRead, args);
 }
 
 void RespSession::flush(const RespArgs& args, bool all_databases) {
@@ -422,6 +451,7 @@ void RespSession::dbsize(const RespArgs& args) {
           out.number(static_cast<std::int64_t>(database.size(*status_in(reply.body)).keys));
         });
   } else if (TransactionStatus* status = transaction_status()) {
+    transaction_.reserve_reply(kShortReplyBytes);
     queue(status->plan_size(transaction_.size(), database()), Kind::kRead, args);
   }
 }
@@ -435,8 +465,8 @@ void RespSession::info(const RespArgs& args) {
     ask(Kind::kRead, StatusRequest{.needs_login = true},
         [write](RespWriter& out, Reply& reply) { write(out, *status_in(reply.body)); });
   } else if (TransactionStatus* status = transaction_status()) {
-    constexpr std::size_t kInfoBytes = 1024;  // no request budget covers this reply
-    transaction_.charge(kInfoBytes);
+    constexpr std::size_t kInfoBytesMax = 4096;
+    transaction_.reserve_reply(kInfoBytesMax);
     queue(status->plan_info(write), Kind::kRead, args);
   }
 }

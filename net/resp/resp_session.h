@@ -61,6 +61,7 @@ class RespSession final : public Session,
  private:
   class Batch;                                            // net/resp/resp_batch.h
   static constexpr std::size_t kJoinedBytes = 16 * 1024;  // of replies that share a buffer
+  static constexpr std::size_t kShortReplyBytes = 64;
   static constexpr std::uint64_t kNoEndSlot = UINT64_MAX;
   static constexpr std::string_view kWatchNeedsCp =
       "ERR refused: WATCH requires CP mode. In AP mode another replica could accept a "
@@ -74,6 +75,7 @@ class RespSession final : public Session,
     Next next;
     bool watches = false;  // WATCH or its EXEC, whose reads are always linearizable
     RespTransaction::Detach detach = {};
+    std::size_t bytes = 0;  // that `say` holds, beside the request
   };
   struct Slot {
     std::string said;  // can start with the replies of earlier slots, which are then empty
@@ -131,11 +133,14 @@ class RespSession final : public Session,
   Planned plan_of(const RespCommand& command, const RespArgs& args) const;
   void queue(RespPlan plan, Kind kind, const RespArgs& args, bool standalone = false);
   void run_with_plan(const RespCommand& command, const RespArgs& args);
-  // Answers a command that needs no data, or queues its reply in a transaction.
-  void run_local(const RespArgs& args, std::move_only_function<void(RespWriter&)> reply);
+  // Answers a command that needs no data, or queues its reply in a transaction. The reply has at
+  // most kShortReplyBytes more than `text_bytes`. describe() is for replies of unknown size.
+  void run_local(const RespArgs& args, std::move_only_function<void(RespWriter&)> reply,
+                 std::size_t text_bytes = 0);
   // Replies with an error. In a transaction, only this command fails, at EXEC.
   void fail(const RespArgs& args, std::string text) {
-    run_local(args, [text = std::move(text)](RespWriter& out) { out.error(text); });
+    const std::size_t bytes = text.size();
+    run_local(args, [text = std::move(text)](RespWriter& out) { out.error(text); }, bytes);
   }
   // The same, but a refusal that Redis lacks makes the whole transaction fail.
   void fail(const RespArgs& args, const PlanError& error) {
@@ -168,6 +173,8 @@ class RespSession final : public Session,
   std::optional<Refusal> login_refusal() const {
     return context().handler.denied(caller(token_), StatusRequest{.needs_login = true});
   }
+  // The error for a client that has not logged in although it must.
+  std::optional<std::string> missing_login() const;
 
   // What a request is answered with: at once, or when the node has answered `body`.
   template <class Write>
@@ -175,6 +182,10 @@ class RespSession final : public Session,
     Slot& slot = pipe_.emplace_back();
     RespWriter out(slot.said, version_);
     write(out);
+    if (const std::size_t most = context().options.reply_bytes_max; slot.said.size() > most) {
+      std::string().swap(slot.said);
+      out.error(reply_limit_error(most));
+    }
     finish(slot);
   }
   void say_error(std::string text) {

@@ -104,7 +104,7 @@ void RespSession::listen(const RespArgs& args, bool begins) {
   if (!begins) {
     listener.unsubscribe(args, out);
   } else if (const auto error = listener.subscribe(args, out)) {
-    out.error(*error);
+    out.error(missing_login().value_or(*error));
   }
   finish(slot, from);
   if (is_far_behind()) account().close();

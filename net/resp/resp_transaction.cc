@@ -1,5 +1,6 @@
 #include "net/resp/resp_transaction.h"
 
+#include <algorithm>
 #include <utility>
 #include <variant>
 
@@ -49,6 +50,10 @@ struct ExecReply {
 
 }  // namespace
 
+std::string reply_limit_error(std::size_t reply_bytes_max) {
+  return "ERR refused: the reply exceeds --max-reply-bytes=" + std::to_string(reply_bytes_max);
+}
+
 void RespTransaction::finish_watch(std::vector<Compare> unchanged) {
   CAPSTAN_ASSERT(failed_watches_ > 0);
   --failed_watches_;
@@ -64,6 +69,12 @@ void RespTransaction::open(Limits limits) {
   limits_ = limits;
 }
 
+void RespTransaction::open_refused() {
+  open({});
+  abort();
+  refused_ = true;
+}
+
 void RespTransaction::abort() {
   aborted_ = open_;
   plans_ = std::vector<RespPlan>();
@@ -75,19 +86,52 @@ std::optional<std::string> RespTransaction::add(RespPlan plan, const RespArgs& a
   CAPSTAN_ASSERT(open_);
   std::size_t& bytes = traits.publishes ? message_bytes_ : request_bytes_;
   const std::size_t bytes_max = traits.publishes ? limits_.message_bytes : limits_.request_bytes;
-  for (const ByteView arg : args) bytes += arg.size();
+  std::size_t argument_bytes = 0;
+  for (const ByteView arg : args) argument_bytes += arg.size();
+  bytes += argument_bytes;
   if (plans_.size() == limits_.commands || bytes > bytes_max) {
     abort();
     return "ERR the transaction is too large: at most " + std::to_string(limits_.commands) +
            " commands and " + std::to_string(bytes_max) +
            (traits.publishes ? " bytes of messages" : " bytes");
   }
+  if (!has_reply_room()) {
+    abort();
+    return reply_limit_error(limits_.reply_bytes);
+  }
   if (aborted_) return std::nullopt;
+  if (plan.ask.success.empty()) {  // the plan itself holds the arguments
+    plan_bytes_ += args.size() * sizeof(std::string);
+    local_argument_bytes_ += args.size() * sizeof(std::string) + argument_bytes;
+  }
   writes_ |= traits.writes;
   if (!traits.standalone) attached_.push_back(plans_.size());
   plan_bytes_ += sizeof(RespPlan) + structure_bytes(plan.ask);
   plans_.push_back(std::move(plan));
   return std::nullopt;
+}
+
+RespPlan RespTransaction::plan_description(std::string trial,
+                                           std::move_only_function<void(RespWriter&)> write) {
+  constexpr std::size_t kLimitErrorBytes = 80;
+  const std::size_t reserved = std::max(trial.size(), kLimitErrorBytes);
+  reserve_reply(reserved);
+  if (!reply_room_) reply_room_ = std::make_shared<std::optional<std::size_t>>();
+  return {{},
+          [trial = std::move(trial), write = std::move(write), reserved, shared = reply_room_,
+           limit = limits_.reply_bytes](RespWriter& out, TxnResult&) mutable {
+            std::optional<std::size_t>& room = *shared;
+            std::string reply;
+            RespWriter current(reply, out.version());
+            if (room) write(current);
+            if (current.over_limit()) reply = trial;  // the other commands have been applied
+            if (!room || reply.size() > *room + reserved) {
+              room.reset();
+              return out.error(reply_limit_error(limit));
+            }
+            room = *room + reserved - reply.size();
+            out.raw(reply);
+          }};
 }
 
 bool RespTransaction::add_script(const SharedScript& script) {
@@ -102,7 +146,8 @@ TransactionStatus& RespTransaction::status() {
 }
 
 std::size_t RespTransaction::memory_bytes() const {
-  return watched_bytes_ + (aborted_ ? 0 : plan_bytes_ + request_bytes_ + message_bytes_);
+  return watched_bytes_ +
+         (aborted_ ? 0 : plan_bytes_ + request_bytes_ + message_bytes_ + reply_bytes_);
 }
 
 std::expected<RespTransaction::Joined, std::string> RespTransaction::join(
@@ -114,6 +159,8 @@ std::expected<RespTransaction::Joined, std::string> RespTransaction::join(
         "EXECABORT refused: an earlier WATCH failed, so the transaction was discarded. Not "
         "applied");
   }
+  CAPSTAN_ASSERT(has_reply_room());
+  if (reply_room_) *reply_room_ = limits_.reply_bytes - reply_bytes_;
   TxnRequest all{std::move(watched_), {}, {}, true};
   all.success.reserve(plans_.size());
   std::vector<bool> nested;  // a command of several operations is a transaction of its own
@@ -145,7 +192,8 @@ std::expected<RespTransaction::Joined, std::string> RespTransaction::join(
     };
   }
   const RespCommand::Kind of_exec = kind();
-  return Joined{std::move(all), std::move(say), std::move(status_), of_exec, std::move(detach)};
+  return Joined{std::move(all), std::move(say),    std::move(status_),
+                of_exec,        std::move(detach), local_argument_bytes_ + reply_bytes_};
 }
 
 RespCommand::Kind RespTransaction::kind() const {

@@ -41,10 +41,10 @@ def table(*rows):
 
 # Connection commands, Capstan's own writes, and writes that are stricter than in Redis.
 REDIS_NEEDS = table(
-    (PUBLIC, "auth hello ping echo quit reset select client command config time multi exec discard "
-             "unwatch unsubscribe punsubscribe sunsubscribe slowlog latency role sentinel"),
+    (PUBLIC, "auth hello ping echo quit reset select client command config time unwatch "
+             "unsubscribe punsubscribe sunsubscribe slowlog latency role sentinel"),
     (ROOT, "flushdb flushall"),
-    (LOGIN, "dbsize info wait script evalsha evalsha_ro"),
+    (LOGIN, "multi exec discard dbsize info wait script evalsha evalsha_ro"),
     (READ, "watch scan hscan sscan zscan subscribe psubscribe ssubscribe pubsub"),
     (WRITE, "json.set json.merge json.del json.forget json.clear mv.set flag.enable flag.disable "
             "rw.add rw.rem rw.clear publish spublish xgroup"),

@@ -112,6 +112,11 @@ CORRECTIONS = [
                for release, more in [(V0_2, []), (V0_3, [
                    ("operations/redis_guards_test.py", '("SELECT", 1)', '("SELECT", 16)')])]}),
     Correction(
+        "A client without a login could open a transaction, which Redis refuses",
+        edits={release: [("operations/permissions_test.py", '"dbsize info wait',
+                          '"multi exec discard dbsize info wait')]
+               for release in (V0_2, V0_3, V0_4)}),
+    Correction(
         "JSON.GET ignored its formatting options",
         failures={(release, "redis_documents"): ["json.get d indent"]
                   for release in (V0_1, V0_2, V0_3)}),
