@@ -31,7 +31,8 @@ extern const Subcommand kStatusCommand = {
     .help = R"(capstan status [flags]    show reachability, leader and convergence
 
 The command queries every member and endpoint, and gives the cause and the next
-step for each problem. With --node, it shows one node's view.
+step for each problem. It prints one example of many similar messages. With
+--node, it shows one node's view and all of its messages.
 )"};
 
 int show_status(Cli& cli, Epoch keyspace) {
@@ -57,8 +58,7 @@ int show_status(Cli& cli, Epoch keyspace) {
     return cli.finish(json);
   }
   if (cli.plain()) return cli.finish(status_plain(survey.views));
-  return cli.finish(status_table(survey.views, survey.has_other_cluster) +
-                    separated_by("\n", survey.warnings));
+  return cli.finish(status_table(survey.views, survey.has_other_cluster, survey.warnings));
 }
 
 // ---- lab ----------------------------------------------------------------------------------------

@@ -2,13 +2,16 @@
 
 #include <algorithm>
 #include <map>
-#include <set>
+#include <optional>
 #include <utility>
 
+#include "cli/status_messages.h"
 #include "node/config/terminal.h"
 
 namespace capstan::node {
 namespace {
+
+using Messages = std::vector<StatusMessage>;
 
 const PeerStatus* peer_in(const NodeView& node, const std::string& name) {
   if (!node.status) return nullptr;
@@ -70,24 +73,23 @@ std::string mebibytes(std::uint64_t bytes) {
 }
 
 // "n3 is copying data: 12.0 MiB of about 96.5 MiB, 7.0 s left"
-std::string lifecycle_lines(const std::vector<NodeView>& nodes) {
-  std::string out;
+void add_lifecycle_lines(const std::vector<NodeView>& nodes, Messages& out) {
   for (const NodeView& node : nodes) {
     if (!node.status) continue;
     const LifecycleStatus& own = node.status->lifecycle;
     if (own.copied_bytes > 0 || own.total_bytes > 0) {
-      out += node.name + " is copying data: " + mebibytes(own.copied_bytes) +
-             (own.total_bytes > 0 ? " of about " + mebibytes(own.total_bytes) : "") +
-             (own.remaining > 0 ? ", " + duration_text(own.remaining) + " left" : "") + "\n";
+      out.push_back({node.name,
+                     node.name + " is copying data: " + mebibytes(own.copied_bytes) +
+                         (own.total_bytes > 0 ? " of about " + mebibytes(own.total_bytes) : "") +
+                         (own.remaining > 0 ? ", " + duration_text(own.remaining) + " left" : "")});
     }
     // The verdict explains a lost quorum, and the errors explain the remaining states.
     const bool is_explained = own.state != "founding" && own.state != "joining" &&
                               own.state != "rebuilding" && own.state != "catching_up";
     if (is_explained || own.unready.empty()) continue;
     if (std::ranges::count(node.status->errors, own.unready.front()) > 0) continue;
-    out += "not ready: " + own.unready.front() + "\n";
+    out.push_back({node.name, "not ready: " + own.unready.front()});
   }
-  return out;
 }
 
 bool any_lifecycle(const std::vector<NodeView>& nodes, bool (*test)(const LifecycleStatus&)) {
@@ -107,9 +109,15 @@ TableRow row_of(const NodeView& node, int side, bool split, const std::string& n
            std::to_string(ap ? s.revision.value : s.applied), split ? side_letter(side) : "-"}};
 }
 
-// "n1 has reached nobody for 4.1 s", for nodes that miss someone.
-std::string lonely_lines(const std::vector<NodeView>& nodes) {
-  std::string out;
+// "n1 and n2 have been unable to reach n3 for 4.1 s": one line for the nodes that miss the same
+// peers, with the shortest of their times.
+void add_lonely_lines(const std::vector<NodeView>& nodes, Messages& out) {
+  struct Group {
+    std::vector<std::string> missing;  // empty: all peers
+    std::vector<std::string> names = {};
+    Micros time = 0;
+  };
+  std::vector<Group> groups;
   for (const NodeView& node : nodes) {
     if (!node.status || node.status->alone_for < 0) continue;
     std::vector<std::string> missing;
@@ -119,12 +127,20 @@ std::string lonely_lines(const std::vector<NodeView>& nodes) {
       if (!peer.self && !peer.reachable) missing.push_back(peer.name);
     }
     if (missing.empty()) continue;
-    const bool nobody = missing.size() + 1 == node.status->peers.size();
-    out += node.name + " has " +
-           (nobody ? "been isolated" : "been unable to reach " + listed(missing)) + " for " +
-           duration_text(node.status->alone_for) + "\n";
+    if (missing.size() + 1 == node.status->peers.size()) missing.clear();
+    auto group = std::ranges::find(groups, missing, &Group::missing);
+    if (group == groups.end()) {
+      group = groups.insert(group, {.missing = missing, .time = node.status->alone_for});
+    }
+    group->names.push_back(node.name);
+    group->time = std::min(group->time, node.status->alone_for);
   }
-  return out;
+  for (const auto& [missing, names, time] : groups) {
+    const std::string state =
+        missing.empty() ? "isolated" : "unable to reach " + listed_ranges(missing);
+    out.push_back({names.front(), listed_ranges(names) + (names.size() == 1 ? " has" : " have") +
+                                      " been " + state + " for " + duration_text(time)});
+  }
 }
 
 // "no quorum: n1 reaches 1 of 3 replicas", if no responding AP node has one. The line gives the
@@ -142,39 +158,68 @@ std::string no_quorum_line(const std::vector<NodeView>& nodes) {
   return best == nullptr ? "" : "no quorum: " + best->name + " " + best->status->no_quorum + "\n";
 }
 
-// "n2 lacks 1204 writes to 97 keys; it has all that are older than 3.1 s": as far as the others
-// know.
-std::string lag_lines(const std::vector<NodeView>& nodes) {
-  std::string out;
-  for (const NodeView& node : nodes) {
-    if (!node.status || node.status->mode != Mode::kAp) continue;
-    std::uint64_t lacks = 0;
-    std::int64_t keys = 0;
-    for (const NodeView& other : nodes) {
-      if (!other.status) continue;
-      for (const PeerStatus& peer : other.status->peers) {
-        if (peer.id != node.status->id) continue;
-        lacks = std::max(lacks, peer.lacks);
-        keys = std::max(keys, peer.lacks_keys);
-      }
-    }
-    const Micros age = node.status->complete_age;  // below 0: it has not met all others yet
-    if (lacks == 0 || (age >= 0 && age < kSecond)) continue;
-    out += node.name + " is missing " + std::to_string(lacks) +
-           (lacks == 1 ? " write" : " writes") +
-           (keys == 0 ? "" : " to " + std::to_string(keys) + (keys == 1 ? " key" : " keys")) +
-           (age < 0 ? "" : "; it has all writes older than " + duration_text(age)) + "\n";
+// The writes that some AP nodes miss, as far as the others know. Each number is the worst of them.
+struct Lag {
+  std::vector<std::string> names;
+  std::uint64_t writes = 0;
+  std::int64_t keys = 0;
+  Micros age = 0;  // below 0: a node has not met all others yet
+
+  void add(const Lag& other) {
+    names.insert(names.end(), other.names.begin(), other.names.end());
+    writes = std::max(writes, other.writes);
+    keys = std::max(keys, other.keys);
+    age = std::min(age, other.age) < 0 ? -1 : std::max(age, other.age);
   }
-  return out;
+  // "n2 is missing 1204 writes to 97 keys; it has all writes older than 3.1 s"
+  std::string text() const {
+    const bool is_one = names.size() == 1;
+    return listed_ranges(names) + (is_one ? " is missing " : " are missing up to ") +
+           std::to_string(writes) + (writes == 1 ? " write" : " writes") +
+           (keys == 0 ? "" : " to " + std::to_string(keys) + (keys == 1 ? " key" : " keys")) +
+           (age < 0 ? ""
+                    : (is_one ? "; it has" : "; they have") +
+                          (" all writes older than " + duration_text(age)));
+  }
+};
+
+std::optional<Lag> lag_of(const NodeView& node, const std::vector<NodeView>& nodes) {
+  if (!node.status || node.status->mode != Mode::kAp) return std::nullopt;
+  Lag lag{.names = {node.name}, .age = node.status->complete_age};
+  for (const NodeView& other : nodes) {
+    if (!other.status) continue;
+    for (const PeerStatus& peer : other.status->peers) {
+      if (peer.id != node.status->id) continue;
+      lag.writes = std::max(lag.writes, peer.lacks);
+      lag.keys = std::max(lag.keys, peer.lacks_keys);
+    }
+  }
+  if (lag.writes == 0 || (lag.age >= 0 && lag.age < kSecond)) return std::nullopt;
+  return lag;
+}
+
+// The nodes of one side share a line if more than two of them are behind.
+void add_lag_lines(const std::vector<NodeView>& nodes, const std::vector<int>& sides,
+                   Messages& out) {
+  std::map<int, std::vector<Lag>> by_side;
+  for (std::size_t i = 0; i < nodes.size(); ++i) {
+    if (auto lag = lag_of(nodes[i], nodes)) by_side[sides[i]].push_back(*std::move(lag));
+  }
+  for (auto& [side, lags] : by_side) {
+    if (lags.size() > 2) {
+      for (std::size_t i = 1; i < lags.size(); ++i) lags.front().add(lags[i]);
+      lags.resize(1);
+    }
+    for (const Lag& lag : lags) out.push_back({lag.names.front(), lag.text()});
+  }
 }
 
 // "n1 and n2 do not hear each other, n3 hears both: not a partition", for a cut that a third
 // bridges.
-std::string bridge_lines(const std::vector<NodeView>& nodes) {
+void add_bridge_lines(const std::vector<NodeView>& nodes, Messages& out) {
   const auto cut_off = [](const NodeView& from, const NodeView& to) {
     return from.status && !reaches(from, to);
   };
-  std::string out;
   for (std::size_t a = 0; a < nodes.size(); ++a) {
     for (std::size_t b = a + 1; b < nodes.size(); ++b) {
       if (!cut_off(nodes[a], nodes[b]) && !cut_off(nodes[b], nodes[a])) continue;
@@ -184,12 +229,25 @@ std::string bridge_lines(const std::vector<NodeView>& nodes) {
         if (reaches(third, nodes[a]) && reaches(third, nodes[b])) bridges.push_back(third.name);
       }
       if (bridges.empty()) continue;
-      out += nodes[a].name + " and " + nodes[b].name + " cannot reach each other, but " +
-             listed(bridges) + (bridges.size() == 1 ? " reaches" : " reach") +
-             " both: partial partition\n";
+      out.push_back({"", nodes[a].name + " and " + nodes[b].name +
+                             " cannot reach each other, but " + listed_ranges(bridges) +
+                             (bridges.size() == 1 ? " reaches" : " reach") +
+                             " both: partial partition"});
     }
   }
-  return out;
+}
+
+void add_reported_lines(const std::vector<NodeView>& nodes, Messages& out) {
+  for (const NodeView& node : nodes) {
+    if (!node.status) continue;
+    for (const std::string& error : node.status->errors) {
+      const bool names_itself = error.starts_with("lab: ") || error.starts_with(node.name + " ");
+      out.push_back({node.name, names_itself ? error : node.name + ": " + error});
+    }
+    for (const std::string& warning : node.status->warnings) {
+      out.push_back({node.name, node.name + ": warning: " + warning});
+    }
+  }
 }
 
 // Nodes list the actors in the same order, but one that never met a disk prints its ID, not a name.
@@ -204,7 +262,7 @@ std::string without_node_names(const std::string& vector_text) {
 }
 
 // One line for each default that differs from that of the mode.
-std::string consistency_lines(const std::vector<NodeView>& nodes) {
+void add_consistency_lines(const std::vector<NodeView>& nodes, Messages& out) {
   std::map<std::string, std::vector<std::string>> names;
   for (const NodeView& node : nodes) {
     if (!node.status) continue;
@@ -212,11 +270,9 @@ std::string consistency_lines(const std::vector<NodeView>& nodes) {
     if (levels == Consistency().served_in(node.status->mode)) continue;
     names[to_text(levels)].push_back(node.name);
   }
-  std::string out;
   for (const auto& [levels, on] : names) {
-    out += "default consistency on " + listed(on) + ": " + levels + "\n";
+    out.push_back({"", "default consistency on " + listed_ranges(on) + ": " + levels});
   }
-  return out;
 }
 
 std::string verdict(const std::vector<NodeView>& nodes, const std::vector<int>& sides,
@@ -253,11 +309,11 @@ std::string verdict(const std::vector<NodeView>& nodes, const std::vector<int>& 
     out += "   PARTITION:";
     for (int side = 0; side < side_count(sides); ++side) {
       out += side == 0 ? " " : " | ";
-      std::string names;
+      std::vector<std::string> names;
       for (std::size_t i = 0; i < nodes.size(); ++i) {
-        if (sides[i] == side) names += (names.empty() ? "" : " ") + nodes[i].name;
+        if (sides[i] == side) names.push_back(nodes[i].name);
       }
-      out += names;
+      out += name_ranges(names);
     }
   }
   if (any_lifecycle(nodes, [](const LifecycleStatus& s) { return !s.data_loss.empty(); })) {
@@ -313,31 +369,32 @@ std::vector<int> sides_of(const std::vector<NodeView>& nodes) {
   return sides;
 }
 
-std::string status_table(const std::vector<NodeView>& nodes, bool has_other_cluster) {
+std::string status_table(const std::vector<NodeView>& nodes, bool has_other_cluster,
+                         const std::vector<std::string>& client_warnings) {
   const std::vector<int> sides = sides_of(nodes);
   const bool ap = mode_of(nodes) == Mode::kAp;
   std::vector<TableRow> rows{{"NODE", "ADDRESS", "STATE", "REACHES", ap ? "CONFLICTS" : "TERM",
                               ap ? "UPDATES" : "APPLIED", "SIDE"}};
   for (std::size_t i = 0; i < nodes.size(); ++i) {
     rows.push_back(row_of(nodes[i], sides[i], side_count(sides) > 1, "none"));
-    if (nodes[i].status) rows.back()[2] = state_of(*nodes[i].status);
-  }
-  std::string out = aligned(rows, {4, 5}) + verdict(nodes, sides, has_other_cluster) +
-                    no_quorum_line(nodes) + lonely_lines(nodes) + lifecycle_lines(nodes) +
-                    lag_lines(nodes) + bridge_lines(nodes) + consistency_lines(nodes);
-  std::set<std::string> told;
-  for (const NodeView& node : nodes) {
-    if (!node.status) continue;
-    for (const std::string& error : node.status->errors) {
-      const bool names_itself = error.starts_with("lab: ") || error.starts_with(node.name + " ");
-      const std::string line = names_itself ? error : node.name + ": " + error;
-      if (told.insert(line).second) out += line + "\n";
-    }
-    for (const std::string& warning : node.status->warnings) {
-      out += node.name + ": warning: " + warning + "\n";
+    if (!nodes[i].status) continue;
+    rows.back()[2] = state_of(*nodes[i].status);
+    if (const auto reached = reached_names(nodes[i]); !reached.empty() && nodes.size() > 1) {
+      rows.back()[3] = name_ranges(reached);
     }
   }
-  return out;
+  Messages messages;
+  add_lonely_lines(nodes, messages);
+  add_lifecycle_lines(nodes, messages);
+  add_lag_lines(nodes, sides, messages);
+  add_bridge_lines(nodes, messages);
+  add_consistency_lines(nodes, messages);
+  add_reported_lines(nodes, messages);
+  for (const std::string& warning : client_warnings) messages.push_back({"", warning});
+  std::vector<std::string> names(nodes.size());
+  std::ranges::transform(nodes, names.begin(), &NodeView::name);
+  return aligned(rows, {4, 5}) + verdict(nodes, sides, has_other_cluster) + no_quorum_line(nodes) +
+         grouped_messages(messages, names);
 }
 
 std::string status_plain(const std::vector<NodeView>& nodes) {

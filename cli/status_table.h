@@ -24,8 +24,10 @@ std::vector<int> sides_of(const std::vector<NodeView>& nodes);
 // All answered, and hold the same.
 bool all_equal(const std::vector<NodeView>& nodes);
 
-// NODE ADDRESS STATE REACHES ... and the sentences below it.
-std::string status_table(const std::vector<NodeView>& nodes, bool has_other_cluster = false);
+// NODE ADDRESS STATE REACHES ... and the sentences below it, grouped by cause. The view of a single
+// node has all of its messages.
+std::string status_table(const std::vector<NodeView>& nodes, bool has_other_cluster = false,
+                         const std::vector<std::string>& client_warnings = {});
 // Tab-separated, no header: name, address, state, reaches, term, applied, side.
 std::string status_plain(const std::vector<NodeView>& nodes);
 

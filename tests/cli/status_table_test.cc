@@ -2,6 +2,8 @@
 
 #include <doctest/doctest.h>
 
+#include "cli/status_messages.h"
+
 namespace capstan::node {
 namespace {
 
@@ -68,6 +70,53 @@ TEST_CASE("status: a partition shows its sides and who is alone since when") {
         "cp  2 of 3 voters, tolerates 0 failures   PARTITION: n1 | n2 n3\n"
         "n1 has been isolated for 4.1 s\n");
   CHECK(status_plain(nodes).starts_with("n1\t127.0.0.1:2379\tfollower\tnobody\t2\t1204\tA\n"));
+}
+
+TEST_CASE("status: a three-way partition of 30 nodes has one line for each side and cause") {
+  std::vector<Node> all(30);
+  for (std::size_t i = 0; i < all.size(); ++i) {
+    all[i] = {"n" + std::to_string(i + 1), "replica", {}, 7 * kSecond + Micros(i) * kSecond};
+    for (std::size_t peer = i / 10 * 10; peer < i / 10 * 10 + 10; ++peer) {
+      if (peer != i) all[i].reaches.push_back("n" + std::to_string(peer + 1));
+    }
+  }
+  auto nodes = views(all, Mode::kAp);
+  for (std::size_t i = 0; i < nodes.size(); ++i) {
+    StatusResult& status = nodes[i].status.value();
+    status.id = {i + 1};
+    status.complete_age = 8 * kSecond;
+    status.digest_text = std::to_string(i / 10);
+    for (std::size_t peer = 0; peer < nodes.size(); ++peer) {
+      status.peers[peer].id = {peer + 1};
+      if (peer / 10 == i / 10) continue;
+      status.peers[peer].lacks = peer + 1;
+      status.errors.push_back("lab: " + all[i].name + " drops all frames to " + all[peer].name +
+                              " for 5" + std::to_string(i) + " s more");
+    }
+  }
+  nodes[16].status.value().errors.emplace_back("the disk is full");
+  const std::string text = status_table(nodes);
+  CHECK(text.contains("replica  n1..n4 n6..n10  "));
+  CHECK(text.substr(text.find("ap  30")) ==
+        "ap  30 of 30 replicas respond   PARTITION: n1..n10 | n11..n20 | n21..n30   divergent\n"
+        "n1..n10 have been unable to reach n11..n30 for 7.0 s\n"
+        "n11..n20 have been unable to reach n1..n10 and n21..n30 for 17.0 s\n"
+        "n21..n30 have been unable to reach n1..n20 for 27.0 s\n"
+        "n1..n10 are missing up to 10 writes; they have all writes older than 8.0 s\n"
+        "n11..n20 are missing up to 20 writes; they have all writes older than 8.0 s\n"
+        "n21..n30 are missing up to 30 writes; they have all writes older than 8.0 s\n"
+        "lab: n1 drops all frames to n11 for 50 s more\n"
+        "  (600 such messages from n1..n30 about n1..n30)\n"
+        "n17: the disk is full\n");
+  CHECK(status_plain(nodes).contains("\tn2 n3 n4 n5 n6 n7 n8 n9 n10\t"));
+  CHECK(status_table({nodes[0]}).contains("lab: n1 drops all frames to n30 for"));
+}
+
+TEST_CASE("status: a range needs consecutive numbers, and other long lists are cut") {
+  CHECK(name_ranges({"db-08", "db-09", "db-10", "db-11", "web-12"}) == "db-08..db-11 web-12");
+  CHECK(listed_ranges({"n1", "n2", "n3", "n5"}) == "n1, n2, n3 and n5");
+  CHECK(name_ranges({"a", "b", "c", "d", "e", "f", "g"}) == "a b c d e f g");
+  CHECK(name_ranges({"a", "b", "c", "d", "e", "f", "g", "h"}) == "a b c d e f (2 more)");
 }
 
 TEST_CASE("status: reaching one way is not being on one side") {
