@@ -52,7 +52,7 @@ set(process_sample
   pages/backup pages/lifecycle pages/operations           # maintenance
   pages/migration operations/fixtures                     # data of other systems and old releases
   pages/tutorial pages/experiments operations/bench_app   # the lab and the benchmark
-  monitoring/prometheus deploy/install)
+  operations/demo monitoring/prometheus deploy/install)
 
 # capstan_suite(NAME LABELS label... [SECONDS n] [REALTIME slots] [EXIT_CODE] COMMAND argument...)
 #
@@ -307,7 +307,8 @@ foreach(release 0.1.0 0.2.0 0.3.0 0.4.0)  # as in operations/old_release.py
     COMMAND ${python} ${root}/tests/operations/release_suites.py ${program} /${release}/)
   # These suites build the release in one directory.
   set_property(TEST operations/upgrade_from_${release} operations/tests_of_${release}
-    operations/rollout_all operations/stores_all APPEND PROPERTY RESOURCE_LOCK release_${release})
+    operations/reused_keys_all operations/rollout_all operations/stores_all
+    APPEND PROPERTY RESOURCE_LOCK release_${release})
 endforeach()
 foreach(name power_loss systemd)
   capstan_suite(machines/${name} SECONDS 900 REALTIME ${realtime_slots}

@@ -8,6 +8,7 @@
 #include "lab/commands/line_editor.h"
 #include "lab/commands/session.h"
 #include "lab/commands/stage.h"
+#include "lab/run/plan.h"
 #include "lab/run/sides.h"
 #include "lab/run/user_input.h"
 #include "node/config/output.h"
@@ -21,6 +22,8 @@ using node::OptionKind;
 constexpr Option kDemoOptions[] = {
     {"load", OptionKind::kNumber, "N", "10", "",
      "requests per second per node, to keys under load/; 0: off"},
+    {"nodes", OptionKind::kNumber, "N", "3", "", "nodes per cluster, 2 to 7"},
+    {"rtt", OptionKind::kDuration, "TIME", "", "ms", "round-trip time between nodes, up to 500ms"},
     {"keep-going", OptionKind::kSwitch, "", "", "", "continue after a piped command fails"},
 };
 
@@ -29,15 +32,21 @@ void greet(const Stage& stage, const std::string& lab_token) {
   for (const Mode mode : {Mode::kCp, Mode::kAp}) {
     text += mode == Mode::kCp ? "  cp  consistent " : "  ap  available  ";
     std::uint32_t node = 0;
-    for (const std::uint16_t port : stage.ports(mode))
+    for (const std::uint16_t port : stage.ports(mode)) {
+      if (node > 0 && node % 3 == 0) text += "\n                 ";
       text += "  " + node_name(node++) + " 127.0.0.1:" + std::to_string(port);
+    }
     text += '\n';
   }
   text += "\n  dashboard          http://127.0.0.1:" + std::to_string(stage.ports(Mode::kCp)[0]) +
           "/#token=" + lab_token + '\n';
+  std::string cut = "lab cut n1 / n2";
+  for (std::uint32_t node = 2; node < stage.ports(Mode::kCp).size(); ++node) {
+    cut += ',' + node_name(node);
+  }
+  cut.resize(36, ' ');
+  text += "\nTry   put greeting hello\n      " + cut + "partition both clusters for 60 s\n";
   text +=
-      "\nTry   put greeting hello\n"
-      "      lab cut n1 / n2,n3                  partition both clusters for 60 s\n"
       "      put greeting salut --node n1        CP refuses the write\n"
       "      use ap                              then repeat the put: AP accepts it\n"
       "      lab heal\n\n"
@@ -50,8 +59,17 @@ int demo_command(const node::Invocation& call, const node::Parsed& flags) {
   if (flags.number("load") < 0 || flags.number("load") > kLoadMax) {
     return call.fail(flags.invalid("load", "0 to " + std::to_string(kLoadMax)).sentence);
   }
+  if (flags.number("nodes") < 2 || flags.number("nodes") > kLabNodesMax) {
+    return call.fail(flags.invalid("nodes", "2 to " + std::to_string(kLabNodesMax)).sentence);
+  }
+  const Micros rtt = flags.has("rtt") ? flags.micros("rtt") : 0;
+  if (rtt < 0 || rtt > kRttMax) {
+    return call.fail(flags.invalid("rtt", "0ms to " + flag_duration(kRttMax)).sentence);
+  }
   if (!flags.words.empty()) return call.fail(unexpected_argument(flags));
-  StageOptions options{.per_second = static_cast<std::uint32_t>(flags.number("load"))};
+  StageOptions options{.per_second = static_cast<std::uint32_t>(flags.number("load")),
+                       .nodes = static_cast<std::uint32_t>(flags.number("nodes")),
+                       .links = {.rtt = rtt}};
   const auto stage = start_stage(call, options);
   if (!stage) return stage.error();
   greet(**stage, options.lab_token);
@@ -87,7 +105,7 @@ extern const node::Subcommand kDemoCommand = {
     .run = demo_command,
     .help = R"(capstan demo [FLAGS]
 
-Starts local three-node CP and AP clusters under light load and opens a prompt.
+Starts a local CP and a local AP cluster under light load and opens a prompt.
 The prompt accepts every capstan command and the following:
 
   use cp|ap              select a cluster
@@ -98,6 +116,7 @@ The prompt accepts every capstan command and the following:
   quit
 
 Killed nodes restart after a few seconds. Commands can also be piped in.
+The delays of --rtt return just after a heal or a restart.
 )"};
 
 }  // namespace capstan::lab

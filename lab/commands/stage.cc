@@ -7,6 +7,7 @@
 
 #include "core/util/random.h"
 #include "lab/commands/leaving.h"
+#include "lab/commands/stage_links.h"
 #include "lab/run/cluster.h"
 #include "lab/run/recorded_clients.h"
 #include "net/io/uv_timer.h"
@@ -26,9 +27,11 @@ struct Stage::Show {
   // One of the two, and who writes to it.
   class Actor {
    public:
-    Actor(net::Loop& loop, ClusterOptions options) : cluster_(loop, std::move(options)) {}
+    Actor(net::Loop& loop, const ClusterOptions& options)
+        : cluster_(loop, options), links_(loop, cluster_, options) {}
 
     Cluster& cluster() { return cluster_; }
+    StageLinks& links() { return links_; }
     void ask_ready() {
       if (std::exchange(asking_, true)) return;
       cluster_.count_ready([this](std::uint32_t ready) {
@@ -67,6 +70,7 @@ struct Stage::Show {
 
    private:
     Cluster cluster_;
+    StageLinks links_;
     std::unique_ptr<RecordedClients> clients_;
     std::vector<int> down_;  // seconds, by node
     std::uint64_t writes_ = 0;
@@ -93,10 +97,12 @@ struct Stage::Show {
   static ClusterOptions cluster_options(const StageOptions& options, Mode mode,
                                         const std::string& directory) {
     return {.mode = mode,
+            .nodes = options.nodes,
             .executable = own_executable(),
             .directory = directory + '/' + std::string(to_text(mode)),
             .first_port = static_cast<std::uint16_t>(mode == Mode::kCp ? 2379 : 3379),
-            .lab_token = options.lab_token};
+            .lab_token = options.lab_token,
+            .links = options.links};
   }
   // Empty: all are ready; else what went wrong. Nullopt: not yet.
   std::optional<std::string> news(Micros since_start) {
@@ -146,6 +152,8 @@ std::expected<std::unique_ptr<Stage>, std::string> Stage::start(StageOptions opt
             ap.push_back(show.ap.cluster().port(i));
           }
           show.set_load({.per_second = options.per_second});
+          show.cp.links().start();
+          show.ap.links().start();
           show.reviving.every(kSecond, [&show] {
             show.cp.revive();
             show.ap.revive();

@@ -11,6 +11,7 @@
 
 #include "core/util/types.h"
 #include "lab/run/child_process.h"
+#include "lab/run/link_latency.h"
 #include "net/io/uv_loop.h"
 
 namespace capstan::lab {
@@ -24,6 +25,8 @@ inline constexpr std::uint32_t kLoadMax = 1000;  // a second
 struct StageOptions {
   std::uint32_t per_second = 10;  // Load::per_second
   std::string lab_token = {};
+  std::uint32_t nodes = 3;  // of each cluster
+  LinkLatency links = {};   // they outlast heals and restarts
 };
 
 class Stage {
