@@ -36,14 +36,15 @@ bool runs_at_listed_address(const MembershipClaim& node, const MembershipClaim& 
   return !is_listed || node.own.empty() || mutants::any_address_admitted;
 }
 
-// An operator can list an address that no member has used yet. That counts only for an empty node.
+// An operator can list an address that no member has used yet. That counts only for a node
+// without a founding.
 bool lists_only_members_of(const MembershipClaim& node, const MembershipClaim& judge) {
   if (node.has_data ? mutants::foreign_data_admitted : mutants::foreign_list_admitted) return true;
   return std::ranges::all_of(node.roster.addresses, [&](AddressKey address) {
     if (std::ranges::count(judge.roster.addresses, address) > 0) return true;
-    return !node.has_data &&
-           (std::ranges::count(node.own, address) > 0 ||
-            std::ranges::count(judge.listed, address, &MembershipClaim::Listed::address) > 0);
+    if (!node.has_data && std::ranges::count(node.own, address) > 0) return true;
+    return !node.founding &&
+           std::ranges::count(judge.listed, address, &MembershipClaim::Listed::address) > 0;
   });
 }
 
@@ -90,9 +91,19 @@ bool agree_without_record(const MembershipClaim& a, const MembershipClaim& b) {
          runs_at_listed_address(a, b) && runs_at_listed_address(b, a);
 }
 
+// A member can be restored again, and meet other new directories before it meets an older one.
+bool come_from_one_restore(const MembershipClaim& a, const MembershipClaim& b) {
+  if (a.roster.restored_list == 0 || a.roster.restored_list != b.roster.restored_list ||
+      a.cluster != b.cluster || mutants::restored_list_ignored) {
+    return false;
+  }
+  if (a.roster.complete && b.roster.complete && a.members == b.members) return false;  // A3
+  return runs_at_listed_address(a, b) && runs_at_listed_address(b, a);
+}
+
 bool belong_together(const MembershipClaim& a, const MembershipClaim& b) {
   return share_history(a, b) || can_replace_disk_of(a, b) || can_replace_disk_of(b, a) ||
-         agree_without_record(a, b);
+         come_from_one_restore(a, b) || agree_without_record(a, b);
 }
 
 std::string claimant_text(const NamedClaim& node) {

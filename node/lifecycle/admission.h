@@ -1,13 +1,15 @@
 // The admission rule: whether two nodes belong to one cluster. It does no I/O.
 //
 // Names prove nothing, because cluster IDs and member IDs derive from them. Each node presents a
-// MembershipClaim instead, and the first of these tests that applies decides:
+// MembershipClaim instead, and one of these tests must hold:
 //
 //   1. Common history. The nodes share a random founding, or know a common data directory.
 //   2. Replacement. One node can stand for a lost disk of the other's cluster. It runs at the
 //      address of its member, and all its other addresses are, or were, addresses of that cluster.
 //      It is empty, or its own cluster has never run with as many members as the other has.
-//   3. No record yet. A restore, an upgrade, a corrupted record or a join has left both foundings
+//   3. One restore. Both clusters come from the same backup with the same addresses, and each node
+//      runs where the other expects it.
+//   4. No record yet. A restore, an upgrade, a corrupted record or a join has left both foundings
 //      inconclusive, and the nodes have not met all members since. Most of their addresses agree.
 //
 // Otherwise the nodes are strangers. A stranger gets no link, no member list and no snapshot, and

@@ -19,7 +19,7 @@ struct MemberFacts {
   struct Entry {
     MemberId id;
     std::string name = {};
-    bool holds_data = true;  // false for a witness, and for a member that is still joining
+    bool holds_data = true;    // false for a witness, and for a member that is still joining
     std::string address = {};  // as in Member::peer
   };
   std::vector<Entry> present;          // includes this node while it is a member

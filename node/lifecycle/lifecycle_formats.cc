@@ -38,6 +38,7 @@ void roster_fields(auto io, Like<Roster> auto& roster) {
   io.list(roster.disks, kAsU64, Roster::kDisksMax);
   io.list(roster.addresses, kAsU64, Roster::kAddressesMax);
   io.flags(roster.complete);
+  io.u64(roster.restored_list);
 }
 
 void claim_fields(auto io, Like<MembershipClaim> auto& claim) {

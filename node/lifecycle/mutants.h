@@ -57,6 +57,7 @@ CAPSTAN_NODE_MUTANT(any_address_admitted);       // or at any address
 CAPSTAN_NODE_MUTANT(former_address_listed);      // or at an address in outdated flags
 CAPSTAN_NODE_MUTANT(whole_cluster_merges);       // an earlier cluster on the same hosts merges
 CAPSTAN_NODE_MUTANT(restored_founding_trusted);  // two restores of one backup are one cluster
+CAPSTAN_NODE_MUTANT(restored_list_ignored);      // members that are restored again split off
 CAPSTAN_NODE_MUTANT(known_disk_ignored);         // the members of a restored cluster cannot move
 CAPSTAN_NODE_MUTANT(former_address_forgotten);   // a rebuilt member does not know the first list
 CAPSTAN_NODE_MUTANT(stranger_refusal_counts);    // the refusals of strangers stop a member

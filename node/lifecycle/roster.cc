@@ -49,6 +49,9 @@ Roster RosterKeeper::roster(const LifecycleRecord& record, const MemberFacts& me
   Roster roster = record.roster;
   if (roster.empty() && had_data_) {
     for (const auto& entry : addresses_.first) remember_address(roster, entry.address);
+    if (record.founding && record.founding->is_restored()) {
+      for (const AddressKey key : roster.addresses) roster.restored_list ^= key;
+    }
     for (const auto& member : members.present) remember_address(roster, member.address);
   } else if (roster.empty()) {
     // A restart can correct the list of an empty node, unless the list came from its cluster.
@@ -107,6 +110,7 @@ void RosterKeeper::add(Roster& roster, const Roster& of_member) {
     remember_item(roster.addresses, address, Roster::kAddressesMax);
   }
   roster.complete = roster.complete || of_member.complete;
+  if (roster.restored_list == 0) roster.restored_list = of_member.restored_list;
 }
 
 MembershipClaim claim_of(const PeerGreeting& peer) {

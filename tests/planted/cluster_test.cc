@@ -65,6 +65,7 @@ TEST_CASE("cluster mutants: a name and an address prove no membership") {
   }
   check_scenario_catches(rule::foreign_data_admitted, incomplete_cluster_moves_in);
   check_scenario_catches(rule::stranger_refusal_counts, strangers_surround_member);
+  check_scenario_catches(rule::restored_list_ignored, restored_majority_grows);
   check_scenario_catches(rule::whole_cluster_merges, earlier_cluster_returns);
 }
 

@@ -6,6 +6,7 @@
 
 #include <algorithm>
 #include <string>
+#include <utility>
 
 #include "tests/sim/quiet_cluster.h"
 #include "tests/sim/second_cluster.h"
@@ -130,6 +131,33 @@ inline std::string restored_members_move(Mode mode) {
     return node->machine()->lifecycle().has_link();
   });
   return is_linked ? world.finish() : "a moved member is refused";
+}
+
+// n1 is isolated while the others are restored again. Each side adds a member.
+inline std::string restored_majority_grows() {
+  Options options;
+  options.restored = true;
+  options.spares = 2;
+  QuietCluster world(Mode::kAp, 3, options);
+  Cluster& cluster = world.cluster;
+  world.set_links(0, &Network::block);
+  const RestoreSource source(cluster.options, cluster.nodes);
+  for (const int number : {1, 2}) cluster.node(number).crash(false);
+  for (const int number : {1, 2}) {
+    source.restore(cluster.node(number), cluster.world.rng.backups);
+    cluster.node(number).start();
+  }
+  for (const auto& [at, number] : {std::pair{1, 3}, std::pair{0, 4}}) {
+    SimNode& added = cluster.node(number);
+    added.renew();
+    REQUIRE(world.insist(at, MemberChangeRequest{.action = MemberChangeRequest::Action::kAdd,
+                                                 .member = added.id(),
+                                                 .peer = added.address()}));
+  }
+  cluster.node(3).start();
+  cluster.wait(2 * kSecond);
+  world.set_links(0, &Network::unblock);
+  return world.becomes_ready(3) ? cluster.world.what() : "n1 stays outside";
 }
 
 // A new cluster has run on all hosts of an earlier one. A directory of the earlier one returns.

@@ -26,6 +26,7 @@ TEST_CASE("second cluster: other ways to an address mix nothing") {
 }
 
 TEST_CASE("second cluster: moved and rebuilt members are no strangers") {
+  CHECK(restored_majority_grows() == "");
   for (const Mode mode : {Mode::kCp, Mode::kAp}) {
     CHECK(first_list_outlives_its_disks(mode) == "");
     CHECK(restored_members_move(mode) == "");

@@ -154,6 +154,17 @@ TEST_CASE("admission: an empty node needs the address of its member") {
   CHECK(!are_strangers(n3, {2, 0, Origin::kEmpty, {"A1:2380", "https://a2:2380", "a3:2380"}}));
 }
 
+TEST_CASE("admission: an unused address admits only a node without a founding") {
+  const Hosts updated{"new:2380", "a2:2380", "a3:2380"};
+  MembershipClaim judge = Claimant{1, 2, Origin::kFounded, kHostsOfA}.claim();
+  judge.listed = Claimant{1, 2, Origin::kFounded, updated}.claim().listed;
+  for (const Origin origin :
+       {Origin::kEmpty, Origin::kCorruptedRecord, Origin::kFoundedByMajority}) {
+    CHECK(judge_admission(judge, Claimant{2, 0, origin, updated}.claim()).is_stranger() ==
+          (origin == Origin::kFoundedByMajority));
+  }
+}
+
 TEST_CASE("admission: a second founding on the same hosts merges only if it lacked a member") {
   const Claimant n3{1, 2, Origin::kFounded, kHostsOfA};
   CHECK(!are_strangers(n3, {2, 0, Origin::kFoundedByMajority, kHostsOfA}));

@@ -272,7 +272,7 @@ TEST_CASE("lifecycle formats: a truncated value is rejected, and appended bytes 
   CHECK(encode_lifecycle(longest).starts_with(bytes));  // all that release 0.3.0 reads
   const std::string of_v4 = encode_lifecycle(longest);
   CHECK(decode_lifecycle_record(of_v4) == longest);
-  longest.roster = {{{3}}, {4}, true};
+  longest.roster = {{{3}}, {4}, true, 5};
   CHECK(encode_lifecycle(longest).starts_with(of_v4));
   CHECK(decode_lifecycle_record(encode_lifecycle(longest) + "later") == longest);
   for (std::size_t size = 0; size < bytes.size(); ++size) {
