@@ -26,8 +26,8 @@ class Version4Rows:
             elements = [f"{number}.{i}" for i in range(PUSHES)]
             commands += [("HSET", key + "hash", f"{LARGE}{number}", number),
                          ("SADD", key + "set", f"{LARGE}{number}"),
-                         ("ZADD", key + "zset", number, f"{LARGE}{number}"),
-                         *((push, key + "list", x) for x in elements for push in ("LPUSH", "RPUSH"))]
+                         ("ZADD", key + "zset", number, f"{LARGE}{number}")]
+            commands += [(push, key + "list", x) for x in elements for push in ("LPUSH", "RPUSH")]
             if placement.mode == "cp":
                 commands += [("EVAL", COUNT_SCRIPT, 1, key + "calls")] * 3
         for database in DATABASES:

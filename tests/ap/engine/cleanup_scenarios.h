@@ -91,7 +91,7 @@ inline std::string deadline_meets_cleanup(SlotType type) {
   keys.expire_first_window(1);
   const Micros heal = keys.world.true_time() + 5 * kSecond;
   for (int key = 0; key < ReusedKeys::kKeys; ++key) {
-    const Micros deadline = heal + (key - ReusedKeys::kKeys / 3) * 5 * kMillisecond;
+    const Micros deadline = heal + 5 * kMillisecond * (key - ReusedKeys::kKeys / 3);
     const std::string write =
         std::string(type.add) + "; pexpireat @ " + std::to_string(deadline / kMillisecond);
     for (const std::size_t node : {0UZ, 2UZ}) keys.send(node, write, key);
