@@ -1,6 +1,7 @@
 """`capstan conflicts` lists the same writes after every change to the cluster."""
 
 import json
+import time
 
 from cluster import (AP_IN_AP, AP_IN_CP, DEFAULT_AP, Cluster, assert_equal, cluster_case,
                      eventually_equal, main, wait_until)
@@ -21,6 +22,7 @@ def lose_writes(cluster, prefix, count, value="lost"):
     cluster.wait_ready(*cluster.others(last))
     for node, text in (last, value), (first, "won"):
         node.pipeline([("SET", f"{prefix}{i}", text, "EX", 9000) for i in range(count)])
+        time.sleep(0.002)  # either write can win within one millisecond
     cluster.heal()
     cluster.wait_converged()
 

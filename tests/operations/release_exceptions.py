@@ -117,6 +117,11 @@ CORRECTIONS = [
                           '"multi exec discard dbsize info wait')]
                for release in (V0_2, V0_3, V0_4)}),
     Correction(
+        "The test expected the later of two concurrent writes to win within one millisecond",
+        edits={V0_4: [("operations/conflict_log_test.py", "import json\n", "import json, time\n"),
+                      ("operations/conflict_log_test.py", '(first, "won"):\n',
+                       '(first, "won"):\n        time.sleep(0.002)\n')]}),
+    Correction(
         "JSON.GET ignored its formatting options",
         failures={(release, "redis_documents"): ["json.get d indent"]
                   for release in (V0_1, V0_2, V0_3)}),

@@ -1,6 +1,7 @@
 """Writes and checks the kinds of data that cluster version 4 added (docs/formats.md)."""
 
 import json
+import time
 
 from cluster import assert_equal, wait_until
 
@@ -54,6 +55,7 @@ class Version4Rows:
         for node, value in (last, "lost"), (first, "won"):
             node.pipeline(("SET", f"{prefix}conflict{self.rounds}", value)
                           for prefix in self._conflict_prefixes())
+            time.sleep(0.002)  # either write can win within one millisecond
         cluster.heal()
         cluster.wait_converged()
         wait_until(lambda: first.cli("switch-mode", ARCHIVED, "--mode=cp"))
