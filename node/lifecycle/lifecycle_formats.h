@@ -50,7 +50,7 @@ struct Roster {
 
   std::vector<NodeId> disks = {};
   std::vector<AddressKey> addresses = {};
-  bool complete = false;  // it has once had a directory of every member
+  bool complete = false;            // it has once had a directory of every member
   std::uint64_t restored_list = 0;  // the hash of the addresses in its restore; 0 without one
 
   bool empty() const { return disks.empty() && addresses.empty(); }
