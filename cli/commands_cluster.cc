@@ -99,6 +99,26 @@ Planned plan_cut(const Cli& cli, const std::string& verb, const std::vector<std:
   return plan;
 }
 
+// Gives each member `fault` for its links across the sides, which follow the amount.
+Planned plan_links(const Cli& cli, const net::LabCommand& fault, const std::string& form,
+                   const std::string& done, const std::vector<std::string>& names) {
+  const Result<net::Cut> cut = net::parse_cut(words_from(cli, 2), names, form);
+  if (!cut) return std::unexpected(cut.error().context);
+  FaultPlan plan;
+  for (const std::string& name : names) {
+    net::LabCommand& command = plan.commands.emplace_back(fault);
+    command.for_micros = cli.flags().micros("for");
+    const bool first = std::ranges::find(cut->sides[0], name) != cut->sides[0].end();
+    for (const net::DirectedDrop& link : cut->drops) {
+      if (link.from == name && (first || !cli.flags().on("one-way"))) command.to.push_back(link.to);
+    }
+  }
+  plan.done = done.empty()
+                  ? "removed the injected " + form.substr(0, form.find(' ')) + " from these links"
+                  : done + " for " + duration_text(cli.flags().micros("for")) + kSooner;
+  return plan;
+}
+
 // "100ms n1 / n2,n3", "20% n1 / n2".
 Planned plan_hindrance(const Cli& cli, const std::string& verb,
                        const std::vector<std::string>& names) {
@@ -114,26 +134,25 @@ Planned plan_hindrance(const Cli& cli, const std::string& verb,
     return std::unexpected(verb + " requires an amount and the affected nodes: capstan lab " +
                            form + " n1 / n2");
   }
-  const Result<net::Cut> cut = net::parse_cut(words_from(cli, 2), names, form);
-  if (!cut) return std::unexpected(cut.error().context);
-  FaultPlan plan;
-  for (const std::string& name : names) {
-    net::LabCommand command{.kind = delays ? Kind::kDelay : Kind::kLoss};
-    command.for_micros = cli.flags().micros("for");
-    (delays ? command.delay : command.loss_percent) = number;
-    command.above_bytes = cli.flags().number("above");
-    const bool first = std::ranges::find(cut->sides[0], name) != cut->sides[0].end();
-    for (const net::DirectedDrop& link : cut->drops) {
-      if (link.from == name && (first || !cli.flags().on("one-way"))) command.to.push_back(link.to);
-    }
-    plan.commands.push_back(std::move(command));
+  net::LabCommand fault{.kind = delays ? Kind::kDelay : Kind::kLoss};
+  (delays ? fault.delay : fault.loss_percent) = number;
+  fault.above_bytes = cli.flags().number("above");
+  const std::string done =
+      delays ? "delaying frames by " + std::to_string(number / kMillisecond) + " ms"
+             : std::to_string(number) + "% frame loss";
+  return plan_links(cli, fault, form, number == 0 ? "" : done, names);
+}
+
+// "5Mbit n1 / n2,n3".
+Planned plan_bandwidth(const Cli& cli, const std::vector<std::string>& names) {
+  const NumericValue rate = bandwidth_value(cli.words().size() > 1 ? cli.words()[1] : "");
+  if (!rate) {
+    return std::unexpected(
+        "bandwidth requires a rate in kbit, Mbit or Gbit, and the affected nodes: capstan lab "
+        "bandwidth 5Mbit n1 / n2");
   }
-  const std::string lasts = " for " + duration_text(cli.flags().micros("for")) + kSooner;
-  plan.done = number == 0 ? "removed the injected " + verb + " from these links"
-              : delays
-                  ? "delaying frames by " + std::to_string(number / kMillisecond) + " ms" + lasts
-                  : std::to_string(number) + "% frame loss" + lasts;
-  return plan;
+  return plan_links(cli, {.kind = Kind::kBandwidth, .bits_per_second = *rate}, "bandwidth 5Mbit",
+                    *rate == 0 ? "" : "limiting each link to " + bandwidth_text(*rate), names);
 }
 
 // Who is hit, by name.
@@ -199,6 +218,7 @@ Planned plan_lab(const Cli& cli, const std::string& verb, const std::vector<Peer
   const std::vector<std::string> names = names_of(members);
   if (verb == "cut" || verb == "oneway") return plan_cut(cli, verb, names);
   if (verb == "delay" || verb == "loss") return plan_hindrance(cli, verb, names);
+  if (verb == "bandwidth") return plan_bandwidth(cli, names);
   if (verb == "disk") return plan_disk(cli, names);
   if (verb == "pause" || verb == "kill") return plan_blow(cli, verb, names);
   const bool heals = verb == "heal";
@@ -269,7 +289,7 @@ extern const Subcommand kLabCommand = {
     .name = "lab",
     .group = "Testing",
     .summary = "inject network, disk and process faults",
-    .verbs = "cut oneway heal delay loss disk pause kill show",
+    .verbs = "cut oneway heal delay loss bandwidth disk pause kill show",
     .completes = Completes::kMembers,
     .asks_all_members = true,
     .run = lab_command,
@@ -280,6 +300,7 @@ extern const Subcommand kLabCommand = {
     capstan lab oneway n1 n2              drop frames from n1 to n2
     capstan lab delay 100ms n1 / n2,n3    a bare number is milliseconds
     capstan lab loss 20% n1 / n2
+    capstan lab bandwidth 5Mbit n1        limit each link of n1, both ways
     capstan lab disk 200ms n1             delay each disk write
     capstan lab pause n2 --for=5s
     capstan lab kill n2                   crash n2; it is not restarted
@@ -287,8 +308,8 @@ extern const Subcommand kLabCommand = {
     capstan lab heal
 
 Faults run inside the nodes, need no root and expire after --for. Network faults
-affect only peer traffic. A new partition replaces the previous one. A delay or
-loss of 0 clears that fault. A delay must be below the election timeout.
+affect only peer traffic. A new partition replaces the previous one. An amount
+of 0 clears that fault. A delay must be below the election timeout.
 
 A pause blocks the event loop; ports stay open and pending disk writes finish.
 It lasts 10 s by default and 60 s at most. Only SIGKILL interrupts it.

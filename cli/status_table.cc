@@ -275,6 +275,19 @@ void add_consistency_lines(const std::vector<NodeView>& nodes, Messages& out) {
   }
 }
 
+// "zone eu: n1, n2 and n3"
+void add_zone_lines(const std::vector<NodeView>& nodes, Messages& out) {
+  std::map<std::string, std::vector<std::string>> names;
+  for (const NodeView& node : nodes) {
+    if (const PeerStatus* self = peer_in(node, node.name)) names[self->zone].push_back(node.name);
+  }
+  if (names.size() == names.count("")) return;
+  for (const auto& [zone, members] : names) {
+    out.push_back(
+        {"", (zone.empty() ? "no zone" : "zone " + zone) + ": " + listed_ranges(members)});
+  }
+}
+
 std::string verdict(const std::vector<NodeView>& nodes, const std::vector<int>& sides,
                     bool has_other_cluster) {
   int answered = 0;
@@ -389,6 +402,7 @@ std::string status_table(const std::vector<NodeView>& nodes, bool has_other_clus
   add_lag_lines(nodes, sides, messages);
   add_bridge_lines(nodes, messages);
   add_consistency_lines(nodes, messages);
+  add_zone_lines(nodes, messages);
   add_reported_lines(nodes, messages);
   for (const std::string& warning : client_warnings) messages.push_back({"", warning});
   std::vector<std::string> names(nodes.size());

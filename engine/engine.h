@@ -19,6 +19,7 @@
 #include "core/api/member.h"
 #include "core/api/reply.h"
 #include "core/api/request.h"
+#include "core/api/transfer.h"
 #include "core/api/watch.h"
 #include "core/storage/disk.h"
 #include "core/util/cluster_version.h"
@@ -49,6 +50,7 @@ struct EngineConfig {
   ClusterId cluster;
   MemberId self;
   std::string name;             // of this member, as people wrote it
+  std::string zone = {};        // AP: see ap/replica/zones.h; empty: none
   NodeId node;                  // this disk
   Incarnation incarnation = 1;  // of this start; the identity file counts every one
   std::vector<Member> members;  // all configured, itself included, sorted by id
@@ -144,6 +146,8 @@ class Engine {
   // Fills the engine's part of `status` (role, term, revision, peers' reachability, ...). The
   // node has filled names, addresses and ids of `status.peers` before.
   virtual void describe(StatusResult& status) const = 0;
+
+  virtual ReplicaProgress progress() const = 0;
 
   // True when the engine can do its mode's work now: CP, a write could commit; AP, it is open.
   virtual bool ready() const = 0;

@@ -53,7 +53,7 @@ capstan_test_program(crdt_tests LINK ${core} ${doctest} FILES crdt/*.cc
   LOCAL kReplicas Universe walk)
 capstan_test_program(datatypes_tests LINK ${engine} ${doctest} FILES datatypes/*.cc)
 capstan_test_program(engine_tests LINK ${engine} ${doctest} FILES engine/*.cc)
-capstan_test_program(cp_tests LINK ${engine} capstan_cp ${doctest} FILES cp/*.cc)
+capstan_test_program(cp_tests LINK ${all} ${doctest} FILES cp/*.cc)
 capstan_test_program(ap_tests LINK ${engine} capstan_ap capstan_ap_harness ${doctest}
   FILES ap/*_test.cc)
 capstan_test_program(net_tests LINK ${engine} capstan_net capstan_test_fakes ${doctest}
@@ -102,13 +102,15 @@ if(NOT CAPSTAN_SANITIZE)
   capstan_unit(capstan_planted_node machine FILES ../node/lifecycle/*.cc ../node/machine/*.cc
     ../node/server/backup_loader.cc ../node/startup/store_plan.cc LOCAL kFewRows)
   capstan_unit(capstan_planted_node pubsub FILES ../net/pubsub/*.cc)
+  capstan_unit(capstan_planted_node channel FILES ../net/peer/channel.cc
+    ../net/peer/congestion_window.cc)
   capstan_unit(capstan_planted_node switches FILES sim/mutants.cc)
   target_compile_options(capstan_planted_node PRIVATE -O1)
   capstan_test_program(sim_planted LINK capstan_planted capstan_planted_node capstan_simulator
     FILES sim/main.cc)
   capstan_test_program(planted_tests
     LINK capstan_planted capstan_planted_node capstan_ap_harness capstan_simulator ${doctest}
-    FILES planted/cluster_test.cc)
+    FILES planted/cluster_test.cc planted/slow_link_test.cc)
   capstan_unit(planted_tests_code engines COLD FILES planted/*.cc)
   # The regular node/machine shares an object file with code that the simulator needs. The linker
   # keeps the first definition of each function.

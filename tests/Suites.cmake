@@ -106,7 +106,7 @@ set(durations
   app/redis=50 app/redis_sets=45 app/restore_process=20 app/tls_process=30 app/watch_process=20
   core/storage/lmdb_space=20 lab/commands/compare_process=60 lab/commands/maelstrom=25
   lab/run/virtual=15 laws/refusal=20 laws/renewal=5 laws/sequential=10
-  model/mode_switch=15 planted/ap=20 sim/sim=40 sim/timed=40)
+  model/mode_switch=15 planted/ap=20 sim/sim=40 sim/slow_link=10 sim/timed=40)
 # Files with long seeded loops. NAME runs a fifth of the iterations, and NAME_all runs all of them.
 set(sampled ap/engine/renewal ap/replica/expiry_model ap/replica/schedule lab/run/virtual
   net/door/door_mutation sim/sim sim/timed)
@@ -273,7 +273,8 @@ foreach(script IN LISTS scripts)
     # Its TLS handshakes have deadlines, so it runs first and without other nodes.
     set(seconds 110)
     set(slots ${realtime_slots})
-  elseif(name MATCHES "/(lua|matrix|members|programs|scripts|stores|upgrade|workloads)$")
+  elseif(name MATCHES "/(lua|matrix|members|programs|scripts|stores|upgrade|workloads)$"
+      OR name STREQUAL operations/slow_links)
     set(seconds 100)
   endif()
   capstan_script(${name} ${seconds} REALTIME ${slots} COMMAND ${command})
@@ -281,7 +282,7 @@ foreach(script IN LISTS scripts)
   file(STRINGS ${script} samples REGEX "sample=|options\\.all")
   if(samples AND NOT name MATCHES ${covered})
     set(seconds 300)
-    if(name MATCHES "/(mistakes|search)$")
+    if(name MATCHES "/(mistakes|search|slow_links)$")
       set(seconds 3300)
     endif()
     capstan_suite(${name}_all LABELS integration long SECONDS ${seconds} REALTIME ${realtime_slots}

@@ -17,7 +17,7 @@ namespace {
 // Of the latest changes so much is kept while nobody watches: for who has read and is about to.
 constexpr std::size_t kIdleRecentShare = 8;
 
-ReplicaOptions replica_options(const EngineConfig& config) {
+ReplicaOptions replica_options(const EngineConfig& config, PeerStreams& streams) {
   ReplicaOptions out;
   out.member = config.self;
   out.node = config.node;
@@ -29,6 +29,14 @@ ReplicaOptions replica_options(const EngineConfig& config) {
   out.push_all_max = config.push_all_max;
   out.seed = config.seed;
   out.cluster_version = config.cluster_version;
+  out.zone = config.zone;
+  const GroupId group = ap_group(config.epoch);
+  out.stream = [&streams, group](MemberId peer, StreamKind kind) {
+    return streams.stream(peer, {group, kind});
+  };
+  out.cancel = [&streams, group](MemberId peer, StreamKind kind) {
+    streams.cancel(peer, {group, kind});
+  };
   return out;
 }
 
@@ -56,7 +64,7 @@ Engine::State::State(EngineConfig c, Base& b, Disk& d, Sender& s)
       disk(d),
       sender(s),
       table(b, config.base_failed),
-      replica(replica_options(config), table),
+      replica(replica_options(config, s), table),
       membership(membership_options(config)),
       beats(beats_of(config)) {
   table.cache_recent_reads();
@@ -266,7 +274,8 @@ void Engine::State::send_heartbeats() {
   access.users();  // heartbeats state whether a login is required
   if (heartbeat.take_due(ticks, replica.durable_vector(), membership.life())) {
     const auto make = [this](MemberId to) { return beat_to(to); };
-    send_all(beats.round(ticks, members.peers(), make));
+    const auto is_remote = [this](MemberId peer) { return replica.zones().is_remote(peer); };
+    send_all(beats.round(ticks, members.peers(), make, is_remote));
   }
 }
 
@@ -473,6 +482,12 @@ bool Engine::idle() const { return state_->jobs.idle(); }
 void Engine::set_first_slice(std::size_t work) { state_->jobs.set_first_slice(work); }
 void Engine::set_sync_list_keys(std::size_t keys) { state_->replica.set_list_keys_max(keys); }
 
+ReplicaProgress Engine::progress() const { return state_->replica.progress(); }
+bool Engine::is_transferring(MemberId peer) const {
+  const GroupId group = ap_group(state_->config.epoch);
+  return state_->sender.stream(peer, {group, StreamKind::kPushes}).in_transit() ||
+         state_->sender.stream(peer, {group, StreamKind::kSyncReplies}).in_transit();
+}
 bool Engine::ready() const { return !state_->access.refusal(false); }
 bool Engine::filling() const { return state_->replica.filling(); }
 bool Engine::keeps_back() const { return state_->replica.keeps_back(); }

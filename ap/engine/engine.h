@@ -102,6 +102,9 @@ class Engine final : public capstan::Engine {
   void peer_disconnected(MemberId peer) override;
   void end_turn() override;
   void describe(StatusResult& status) const override;
+  ReplicaProgress progress() const override;
+  // Whether writes wait for the link to or from `peer`.
+  bool is_transferring(MemberId peer) const;
   std::uint64_t keys() const;  // with a value, and collections
   // False while it joins, and once it was removed.
   bool ready() const override;

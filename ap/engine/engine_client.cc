@@ -602,6 +602,7 @@ void Engine::describe(StatusResult& status) const {
     if (peer.id == s.config.self) {
       peer.reachable = true;
       peer.last_heard_ago = 0;
+      peer.zone = s.config.zone;
       peer.match = data.vector.of(s.replica.actor()).value;
       continue;
     }
@@ -611,6 +612,7 @@ void Engine::describe(StatusResult& status) const {
       peer.last_heard_ago = static_cast<Micros>(*silent) * kTick;
     }
     if (!s.members.counts(peer.id)) peer.state = "joining";
+    if (const PeerTable::Peer* known = s.replica.peers().find(peer.id)) peer.zone = known->zone;
     const VersionVector held = s.replica.held_by(peer.id);
     peer.match = held.of(s.replica.actor()).value;
     peer.lacks = held.lacks(data.vector);

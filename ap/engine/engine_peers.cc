@@ -206,13 +206,16 @@ void Engine::State::take_beat(MemberId from, const Beat& beat) {
   episodes.beat(from, replica);
 }
 
-// In a large group an origin pushes to some, and these to others.
+// In a large group an origin pushes to some, and these to others. An origin with a zone addresses
+// only the zone of its relay.
 void Engine::State::pass_on(MemberId from, const Relayed& relayed) {
+  const Zones& zones = replica.zones();
   Relayed out;
   out.delta = relayed.delta;
   out.delta.updates.clear();  // what is packed is all that is needed
   for (const MemberId peer : members.peers()) {
     if (peer < relayed.first || relayed.last < peer || peer == from) continue;
+    if ((zones.is_local(from) || zones.is_remote(from)) && !zones.is_local(peer)) continue;
     if (membership.direct(peer)) send(peer, out);
   }
 }

@@ -68,6 +68,7 @@ CAPSTAN_ENGINE_MUTANT(joiner_recovers_early);      // it counts although no quor
 CAPSTAN_ENGINE_MUTANT(rebuild_needs_all);          // one absent member keeps a rebuilt replica out
 CAPSTAN_ENGINE_MUTANT(rebuild_unannounced);        // the votes of its lost disk stay valid
 CAPSTAN_ENGINE_MUTANT(rebuilt_peers_unpolled);  // only a request finds out that a peer is rebuilt
+CAPSTAN_ENGINE_MUTANT(recovery_polls_unpaced);  // probes fill the link that a rebuild needs
 
 #undef CAPSTAN_ENGINE_MUTANT
 

@@ -199,9 +199,15 @@ std::vector<std::pair<MemberId, Body>> Quorums::take_messages() {
         ignores || durable.covers(asked.probe.wanted) || ticks_ - asked.tick > kQuorumProbeTicks;
     at = is_over ? probes_.erase(at) : std::next(at);
   }
-  const bool repeats = std::exchange(is_awaited_, false) && ticks_ - sent_at_ >= kQuorumResendTicks;
+  // A recovery lasts as long as its transfer, so its probes back off and leave the link to that.
+  const bool is_urgent = is_awaited_ || mutants::recovery_polls_unpaced;
+  const std::uint64_t interval =
+      is_urgent ? kQuorumResendTicks
+                : std::clamp((ticks_ - joined_at_) / 8, kQuorumResendTicks, kQuorumProbeTicks);
+  const bool repeats = (is_awaited_ || is_polling_) && ticks_ - sent_at_ >= interval;
+  is_awaited_ = is_polling_ = false;
   if (silent_ || (!is_joined_ && !repeats)) return out;
-  is_joined_ = false;
+  if (std::exchange(is_joined_, false)) joined_at_ = ticks_;
   sent_at_ = ticks_;
   ++round_;
   has_unmerged_ = has_unmerged_ || voters_.empty();
@@ -257,7 +263,7 @@ bool Quorums::advance(Recovery& recovery, ConsistencyLevel level) {
   if (recovery.fetched) return replica_.durable_vector().covers(*recovery.fetched);
   if (!is_reachable(level)) return false;
   if (recovery.round == 0) recovery.round = join_round();
-  keep_asking();
+  is_polling_ = true;
   return false;
 }
 
@@ -290,7 +296,7 @@ void Quorums::update() {
       unsettled_ = 0;
     }
   }
-  if (round_ > 0 && reaches_rebuilt_peer()) keep_asking();  // to learn of its recovery
+  if (round_ > 0 && reaches_rebuilt_peer()) is_polling_ = true;  // to learn of its recovery
   state_.store(replica_);
 }
 

@@ -136,7 +136,8 @@ class Quorums {
   std::map<MemberId, Voter> voters_;
   std::size_t unsettled_ = 0, reached_ = 0;
 
-  std::uint64_t ticks_ = 0, sent_at_ = 0;
+  std::uint64_t ticks_ = 0, sent_at_ = 0, joined_at_ = 0;
+  bool is_polling_ = false;  // for a recovery, of this replica or of a peer
   std::uint64_t round_ = 0;  // the last one sent
   bool is_joined_ = false, is_awaited_ = false, has_unmerged_ = false;
   VersionVector wanted_;

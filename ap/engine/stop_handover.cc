@@ -25,7 +25,7 @@ bool StopHandover::is_over(std::uint64_t tick) {
     reached_peer_ = reached_peer_ || peer.reachable;
     if (peer.reachable) mark += peer.ahead_hash;
   }
-  if (std::exchange(progress_mark_, mark) != mark) progressed_ = tick;
+  if (std::exchange(progress_mark_, mark) != mark || replica_.is_sending()) progressed_ = tick;
   // The failure detector can still report a peer unreachable just after a partition has healed.
   const bool owes_writes = !replica_.handed_over() || unreplicated() > 0;
   if (owes_writes && tick - began_ < kAllPeersTicks) return false;

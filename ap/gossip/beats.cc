@@ -26,7 +26,7 @@ std::uint64_t Beats::rest_ticks() const { return kRestFactor * interval_; }
 
 bool Beats::due(std::uint64_t now, bool news) const {
   const std::uint64_t since = now - last_;
-  if (news || unheard_ || !greeted_.empty()) return since >= interval_;
+  if (news || unheard_ || !greeted_.empty() || now >= remote_due_) return since >= interval_;
   const bool after = now - changed_ <= kAfterRounds * kAfterFactor * interval_;
   return since >= (after ? kAfterFactor : kRestFactor) * interval_;
 }
@@ -52,15 +52,28 @@ std::vector<MemberId> Beats::choose(const std::vector<MemberId>& peers) {
   return ring;
 }
 
-std::vector<std::pair<MemberId, Body>> Beats::round(std::uint64_t now,
-                                                    const std::vector<MemberId>& peers,
-                                                    const Make& make) {
+std::vector<std::pair<MemberId, Body>> Beats::round(std::uint64_t now, std::vector<MemberId> peers,
+                                                    const Make& make, const IsRemote& is_remote) {
   last_ = now;
+  remote_due_ = UINT64_MAX;
+  const bool tells_all = peers.size() < to_all_max_;
+  std::erase_if(peers, [&](MemberId peer) {
+    if (!is_remote(peer) || mutants::remote_heartbeats_unpaced) return false;
+    const auto told = told_.find(peer);
+    const bool rests =
+        told != told_.end() && now < told->second.round + rest_ticks() && !greeted_.contains(peer);
+    if (tells_all)
+      remote_due_ = std::min(remote_due_, (rests ? told->second.round : now) + rest_ticks());
+    return rests;
+  });
   const std::uint64_t state = hash_of(make({}));
   if (state != state_) changed_ = now;
   state_ = state;
   std::vector<std::pair<MemberId, Body>> out;
-  for (const MemberId peer : choose(peers)) out.emplace_back(peer, say(peer, make(peer)));
+  for (const MemberId peer : choose(peers)) {
+    out.emplace_back(peer, say(peer, make(peer)));
+    told_[peer].round = now;
+  }
   greeted_.clear();
   unheard_ = std::ranges::any_of(peers, [this](MemberId peer) { return lacks_news(peer); });
   return out;

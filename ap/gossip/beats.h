@@ -10,6 +10,8 @@
 //
 // In a large group a beat goes to a few at a time: first to those who lack what is new, else to
 // everybody in turn.
+//
+// A peer in another zone always gets heartbeats at the rate of rest, unless it is greeted.
 #pragma once
 
 #include <cstdint>
@@ -36,9 +38,10 @@ class Beats {
   // Whether to speak now. `news`: something that the last round did not say.
   bool due(std::uint64_t now, bool news) const;
   using Make = std::function<Beat(MemberId to)>;  // to nobody: what all are told
-  std::vector<std::pair<MemberId, Body>> round(std::uint64_t now,
-                                               const std::vector<MemberId>& peers,
-                                               const Make& make);
+  using IsRemote = std::function<bool(MemberId)>;
+  std::vector<std::pair<MemberId, Body>> round(
+      std::uint64_t now, std::vector<MemberId> peers, const Make& make,
+      const IsRemote& is_remote = [](MemberId) { return false; });
   // The next round goes to this one too, whoever else it is for.
   void greet(MemberId peer) { greeted_.insert(peer); }
   // It may have lost what it was told.
@@ -56,6 +59,7 @@ class Beats {
   struct Told {
     std::uint64_t state = 0;  // of what all are told
     std::uint64_t hash = 0;   // of the beat it was sent
+    std::uint64_t round = 0;  // the tick of the last round that included it
   };
   struct Heard {
     std::uint64_t hash = 0;
@@ -70,6 +74,7 @@ class Beats {
   std::uint64_t last_ = 0;     // tick of the last round
   std::uint64_t changed_ = 0;  // and of the last that had news
   std::uint64_t state_ = 0;
+  std::uint64_t remote_due_ = UINT64_MAX;  // the tick at which a peer in another zone is next
   bool unheard_ = false;  // somebody still lacks them
   MemberId turn_;         // large groups: whose turn it was last
 };

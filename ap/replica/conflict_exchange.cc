@@ -10,7 +10,8 @@
 namespace capstan::ap {
 namespace {
 
-constexpr std::uint64_t kConflictReplyTicks = 100, kConflictRestTicks = 10;
+constexpr Micros kConflictPatience = kSecond;
+constexpr std::uint64_t kConflictRestTicks = 10;
 
 }  // namespace
 
@@ -26,6 +27,11 @@ bool ConflictExchange::lacks_entries_of(MemberId peer) const {
 
 void ConflictExchange::tick() {
   ++ticks_;
+  if (reply_timer_ &&
+      reply_timer_->has_expired(time_at(ticks_), options_.stream(asked_, StreamKind::kConflicts),
+                                kConflictPatience)) {
+    reply_timer_.reset();
+  }
   MemberId next;
   for (const auto& [id, peer] : peers_.all()) {
     if (peer.claim.conflicts.total == 0 || !lacks_entries_of(id)) continue;
@@ -36,13 +42,13 @@ void ConflictExchange::tick() {
       next = id;  // the peers take turns
     }
   }
-  if (next && ticks_ >= std::max(awaits_until_, rests_until_) && is_durable()) pull(next, {});
+  if (next && !reply_timer_ && ticks_ >= rests_until_ && is_durable()) pull(next, {});
 }
 
 void ConflictExchange::pull(MemberId peer, std::vector<std::uint64_t> wanted) {
   if (mutants::conflicts_not_copied) return;
   asked_ = peer;
-  awaits_until_ = ticks_ + kConflictReplyTicks;
+  reply_timer_.emplace(time_at(ticks_));
   journal_.send(peer, ConflictPull{cursor_of(peer), stability_.settled(peer)->conflicts.total,
                                    std::move(wanted)});
 }
@@ -75,7 +81,7 @@ void ConflictExchange::receive(MemberId from, ConflictPage page) {
   }
   cursors_[from] = (wanted.empty() ? page.first + page.ids.size() : wanted.front()) - 1;
   if (!wanted.empty() && lacks_entries_of(from)) return pull(from, std::move(wanted));
-  awaits_until_ = 0;
+  reply_timer_.reset();
   if (has_few_news) rests_until_ = ticks_ + kConflictRestTicks;
 }
 

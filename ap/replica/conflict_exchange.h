@@ -13,6 +13,7 @@
 
 #include <cstdint>
 #include <map>
+#include <optional>
 #include <vector>
 
 #include "ap/replica/conflict_log.h"
@@ -23,9 +24,9 @@ namespace capstan::ap {
 
 class ConflictExchange {
  public:
-  ConflictExchange(Journal& journal, const PeerTable& peers, const Stability& stability,
-                   ConflictLog& log)
-      : journal_(journal), peers_(peers), stability_(stability), log_(log) {}
+  ConflictExchange(const ReplicaOptions& options, Journal& journal, const PeerTable& peers,
+                   const Stability& stability, ConflictLog& log)
+      : options_(options), journal_(journal), peers_(peers), stability_(stability), log_(log) {}
 
   // The peer has restarted or left. A crash can renumber its latest entries.
   void reset_peer(MemberId peer) { cursors_.erase(peer); }
@@ -48,14 +49,16 @@ class ConflictExchange {
   bool lacks_entries_of(MemberId peer) const;
   void pull(MemberId peer, std::vector<std::uint64_t> wanted);
 
+  const ReplicaOptions& options_;
   Journal& journal_;
   const PeerTable& peers_;
   const Stability& stability_;
   ConflictLog& log_;
   std::map<MemberId, std::uint64_t> cursors_;
   MemberId asked_;
-  std::uint64_t ticks_ = 0, awaits_until_ = 0, rests_until_ = 0;
-  std::uint64_t adopted_in_ = 0;  // a Ready number
+  std::uint64_t ticks_ = 0, rests_until_ = 0;
+  std::optional<TransferTimer> reply_timer_;  // while a page is awaited
+  std::uint64_t adopted_in_ = 0;              // a Ready number
 };
 
 }  // namespace capstan::ap

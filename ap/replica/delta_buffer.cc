@@ -1,5 +1,6 @@
 #include "ap/replica/delta_buffer.h"
 
+#include <algorithm>
 #include <utility>
 
 #include "ap/wire/packed.h"
@@ -28,14 +29,28 @@ void DeltaBuffer::drop_if(const std::function<bool(MemberId, const Actor&)>& unw
   std::erase_if(waiting_, [](const auto& at) { return at.second.empty(); });
 }
 
-std::vector<MemberId> DeltaBuffer::overdue_senders() const {
+std::vector<MemberId> DeltaBuffer::overdue_senders(
+    const std::function<bool(const VersionVector&)>& is_expected) const {
   constexpr std::uint64_t kWaitTicksMax = 3;
   std::vector<MemberId> senders;
   for (const auto& [origin, queue] : waiting_) {
     const Entry& first = queue.begin()->second;
-    if (ticks_ - first.tick > kWaitTicksMax) senders.push_back(first.from);
+    if (ticks_ - first.tick <= kWaitTicksMax) continue;
+    VersionVector needed = first.delta.deps;
+    needed.raise(origin, {first.delta.first.value - 1});
+    if (!is_expected(needed)) senders.push_back(first.from);
   }
   return senders;
+}
+
+DeltaBuffer::Reach DeltaBuffer::reach(const Actor& origin, Sequence held) const {
+  const auto queue = waiting_.find(origin);
+  if (queue == waiting_.end()) return {held};
+  for (const auto& [first, entry] : queue->second) {
+    if (first > next(held)) return {held, true};
+    held = std::max(held, entry.delta.last);
+  }
+  return {held};
 }
 
 }  // namespace capstan::ap

@@ -23,7 +23,15 @@ class DeltaBuffer {
   void add(MemberId from, Delta delta);
   void drop_if(const std::function<bool(MemberId from, const Actor& origin)>& unwanted);
   // The senders of the deltas that have waited too long. Each has its delta's dependencies.
-  std::vector<MemberId> overdue_senders() const;
+  // A delta does not count while `is_expected` holds for the writes that it needs.
+  std::vector<MemberId> overdue_senders(
+      const std::function<bool(const VersionVector& needed)>& is_expected) const;
+  // The writes of `origin` that follow `held` here without a gap.
+  struct Reach {
+    Sequence last;
+    bool ends_at_gap = false;  // later deltas wait too
+  };
+  Reach reach(const Actor& origin, Sequence held) const;
 
   // Passes each delta that is ready to `deliver`, which must add it to `causal`. Drops duplicates.
   template <class Deliver>

@@ -65,6 +65,8 @@ void PeerTable::record(MemberId id, const Beat& beat) {
   peer.ahead_hash = beat.ahead_hash;
   peer.past_lives = beat.past_lives;
   peer.forgotten = beat.forgotten;
+  peer.zone = beat.zone;
+  peer.sources = beat.sources;
 }
 
 void PeerTable::correct_vector(MemberId id, const VersionVector& vector) {

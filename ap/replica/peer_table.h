@@ -17,6 +17,7 @@
 #include <optional>
 #include <set>
 #include <string>
+#include <vector>
 
 #include "ap/wire/message.h"
 
@@ -47,6 +48,8 @@ class PeerTable {
     Claim claim;
     std::uint64_t ahead_hash = 0, past_lives = 0;  // as in Beat
     Stamp forgotten;                               // its GC horizon
+    std::string zone;                              // as in Beat
+    std::vector<MemberId> sources;
   };
 
   // Returns false if the peer is known already.

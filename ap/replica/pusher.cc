@@ -2,9 +2,11 @@
 
 #include <algorithm>
 #include <cmath>
+#include <optional>
 #include <utility>
 #include <vector>
 
+#include "ap/wire/mutants.h"
 #include "core/util/check.h"
 #include "core/util/limits.h"
 
@@ -13,7 +15,6 @@ namespace {
 
 constexpr std::size_t kWindowBytes = kInflightBytesMax;
 constexpr std::size_t kRecentBytesMax = 2 * kWindowBytes;
-constexpr std::uint64_t kWindowTicksMax = 100;  // without progress; the batches then count as lost
 
 }  // namespace
 
@@ -36,30 +37,54 @@ void Pusher::reset_peer(MemberId peer, bool reachable, Sequence head) {
 
 void Pusher::restart(Sequence head) {
   discard_batches();
+  overflowed_ = {};
   for (auto& [peer, window] : windows_) window = {window.reachable, next(head)};
 }
 
 void Pusher::push(Sequence head) {
   // A relay does not know which peers may get exposed writes.
-  if (windows_.size() < options_.push_all_max || !exposed_.dots().empty()) {
+  const bool has_zones = zones_.is_active() && !mutants::zones_pushed_directly;
+  if ((windows_.size() < options_.push_all_max && !has_zones) || !exposed_.dots().empty()) {
     for (auto& [peer, window] : windows_) push_to(peer, window, head);
   } else if (!recent_.empty()) {
-    push_through_relays(head);
+    push_to_zones(head);
   }
   const auto awaits_oldest = [this](const auto& at) {
     return at.second.reachable && at.second.next <= recent_.front().last;
   };
   while (!recent_.empty() &&
          (recent_bytes_ > kRecentBytesMax || std::ranges::none_of(windows_, awaits_oldest))) {
+    if (recent_bytes_ > kRecentBytesMax) overflowed_ = recent_.front().last;
     recent_bytes_ -= recent_.front().packed->size();
     recent_.pop_front();
   }
 }
 
-void Pusher::push_through_relays(Sequence head) {
-  std::vector<MemberId> members;
-  for (const auto& [peer, window] : windows_) {
-    if (window.reachable) members.push_back(peer);
+void Pusher::push_to_zones(Sequence head) {
+  std::vector<MemberId> near;
+  for (auto& [peer, window] : windows_) {
+    if (!window.reachable) continue;
+    if (!zones_.is_active() || zones_.is_local(peer)) {
+      near.push_back(peer);
+      continue;
+    }
+    const std::optional<MemberId> gateway =
+        zones_.is_remote(peer) ? zones_.gateway_to(peer) : std::nullopt;
+    if (!gateway) {
+      push_to(peer, window, head);
+    } else if (*gateway == peer) {
+      push_to(peer, window, head, MemberId{1}, MemberId{UINT64_MAX});
+    } else {
+      window.next = next(head);
+    }
+  }
+  push_to_all(std::move(near), head);
+}
+
+void Pusher::push_to_all(std::vector<MemberId> members, Sequence head) {
+  if (zones_.is_active() && members.size() < options_.push_all_max) {
+    for (const MemberId peer : members) push_to(peer, windows_.at(peer), head);
+    return;
   }
   const auto self =
       members.insert(std::ranges::upper_bound(members, options_.member), options_.member);
@@ -85,14 +110,10 @@ void Pusher::push_through_relays(Sequence head) {
 
 void Pusher::push_to(MemberId peer, Window& window, Sequence head, MemberId first, MemberId last) {
   if (!window.reachable || window.next > head || exposed_.held_back_from(peer)) return;
-  if (!window.in_flight.empty() && ticks_ - window.progress_tick > kWindowTicksMax) {
-    window.in_flight.clear();
-    window.in_flight_bytes = 0;
-  }
+  if (window.next <= overflowed_ && !mutants::pushes_follow_gap) window.next = next(head);
   for (auto delta = std::ranges::lower_bound(recent_, window.next, {}, &Delta::first);
        delta != recent_.end(); ++delta) {
     if (window.in_flight_bytes > kWindowBytes) return;
-    if (window.in_flight.empty()) window.progress_tick = ticks_;
     window.in_flight.emplace_back(delta->last, delta->packed->size());
     window.in_flight_bytes += delta->packed->size();
     window.next = next(delta->last);
@@ -106,8 +127,12 @@ void Pusher::acknowledge(MemberId peer, Sequence durable) {
   while (!window.in_flight.empty() && window.in_flight.front().first <= durable) {
     window.in_flight_bytes -= window.in_flight.front().second;
     window.in_flight.pop_front();
-    window.progress_tick = ticks_;
   }
+}
+
+void Pusher::skip(MemberId peer, Sequence head) {
+  windows_.at(peer).next = next(head);
+  options_.cancel(peer, StreamKind::kPushes);
 }
 
 }  // namespace capstan::ap

@@ -1,6 +1,7 @@
 // Sends each local batch once, in order, to every reachable peer. A peer has a cursor and a send
-// window, but no queue. If the batch is no longer recent when the window opens, the cursor skips it
-// and the peer pulls what it missed.
+// window, but no queue. Only the peer's heartbeats open the window. If the next batch is no longer
+// recent by then, the peer must pull it. That sync brings all later batches, so the cursor skips
+// them.
 //
 // A large group uses relays. The origin sorts the n reachable members by ID and splits them into
 // about sqrt(n) runs. It pushes to its own run and to one member of each other run, which forwards
@@ -10,6 +11,8 @@
 //             ├─► relay ─► the rest of its run        13 from each relay, two hops to every member
 //             └─► relay ─► the rest of its run
 //
+// Each other zone is one such run, and its gateway is the relay (ap/replica/zones.h).
+//
 // A run pulls what its relay loses. Invariant: the recent batches are in sequence order.
 #pragma once
 
@@ -18,19 +21,21 @@
 #include <deque>
 #include <map>
 #include <utility>
+#include <vector>
 
 #include "ap/replica/exposed_writes.h"
 #include "ap/replica/journal.h"
+#include "ap/replica/zones.h"
 
 namespace capstan::ap {
 
 // Throughout, `head` is the sequence of the last local write.
 class Pusher {
  public:
-  Pusher(const ReplicaOptions& options, Journal& journal, const ExposedWrites& exposed)
-      : options_(options), journal_(journal), exposed_(exposed) {}
+  Pusher(const ReplicaOptions& options, Journal& journal, const ExposedWrites& exposed,
+         const Zones& zones)
+      : options_(options), journal_(journal), exposed_(exposed), zones_(zones) {}
 
-  void tick() { ++ticks_; }
   // Takes a packed batch.
   void add(Delta&& delta);
   bool has_batches() const { return !recent_.empty(); }
@@ -38,6 +43,8 @@ class Pusher {
   void push(Sequence head);
   // The peer has the local writes up to `durable`.
   void acknowledge(MemberId peer, Sequence durable);
+  // A sync brings the peer all writes up to `head`, so the pushes that still wait are discarded.
+  void skip(MemberId peer, Sequence head);
 
   // Adds or resets a peer. It gets the writes after `head`, and pulls the earlier ones.
   void reset_peer(MemberId peer, bool reachable, Sequence head);
@@ -51,10 +58,11 @@ class Pusher {
     Sequence next;
     std::deque<std::pair<Sequence, std::size_t>> in_flight = {};  // last sequence and bytes
     std::size_t in_flight_bytes = 0;
-    std::uint64_t progress_tick = 0;
   };
 
-  void push_through_relays(Sequence head);
+  void push_to_zones(Sequence head);
+  // `members` are reachable peers, in ascending order.
+  void push_to_all(std::vector<MemberId> members, Sequence head);
   // With `first` and `last`, the peer forwards the batches to the members in that range.
   void push_to(MemberId peer, Window& window, Sequence head, MemberId first = {},
                MemberId last = {});
@@ -62,10 +70,11 @@ class Pusher {
   const ReplicaOptions& options_;
   Journal& journal_;
   const ExposedWrites& exposed_;
+  const Zones& zones_;
   std::map<MemberId, Window> windows_;
   std::deque<Delta> recent_;  // for peers whose window was full
   std::size_t recent_bytes_ = 0;
-  std::uint64_t ticks_ = 0;
+  Sequence overflowed_;  // the end of the last batch that was dropped for lack of room
 };
 
 }  // namespace capstan::ap

@@ -44,7 +44,6 @@ void Replica::tick() {
   ++ticks_;
   writer_.close_batch();
   buffer_.tick();
-  pusher_.tick();
   client_.tick();
   server_.tick();
   client_.request_if_due();
@@ -209,6 +208,22 @@ std::optional<std::uint64_t> Replica::keys_lacked_by(MemberId peer) const {
   return missing - std::min(missing, uncovered);
 }
 
+ReplicaProgress Replica::progress() const {
+  VersionVector announced = vector();
+  for (const auto& [id, peer] : peers_.all()) {
+    if (peer.reachable) announced.join(peer.claim.vector);
+  }
+  const VersionVector none;
+  return {none.lacks(vector()) + stage_.staged_writes(), none.lacks(announced)};
+}
+
+bool Replica::is_sending() const {
+  return std::ranges::any_of(peers_.all(), [this](const auto& at) {
+    return options_.stream(at.first, StreamKind::kPushes).queued_bytes > 0 ||
+           options_.stream(at.first, StreamKind::kSyncReplies).queued_bytes > 0;
+  });
+}
+
 int Replica::holders(const Dot& dot) const {
   return peers_.holders(dot) + (durable_vector().covers(dot) ? 1 : 0);
 }
@@ -286,6 +301,15 @@ Beat Replica::beat(MemberId to) const {
   out.past_lives = durable.past_lives;
   if (cluster_version() >= ClusterVersion::k4) {
     out.conflicts = all_durable ? books().log().summary() : durable.conflicts;
+  }
+  if (zones_.is_active()) {
+    out.zone = options_.zone;
+    for (const auto& [id, peer] : peers_.all()) {
+      const bool concerns_receiver = id == to || !zones_.is_remote(to);
+      if (concerns_receiver && zones_.is_remote(id) && client_.can_fetch_from(id)) {
+        out.sources.push_back(id);
+      }
+    }
   }
   if (const PeerTable::Peer* peer = peers_.find(to)) {
     // The peer concludes from `you` that no more writes of its earlier actors will appear here.
@@ -388,7 +412,7 @@ void Replica::receive(MemberId from, const SyncRequest& request) {
   if (peers_.find(from) == nullptr) return;
   check_actor(request.vector);
   count_received(request);
-  server_.receive(from, request);
+  if (server_.receive(from, request)) pusher_.skip(from, causal_.head());
 }
 
 void Replica::receive(MemberId from, const SyncMore& more) {

@@ -222,6 +222,10 @@ class Replica {
   ConflictExchange& conflicts() { return conflicts_; }
   const ConflictExchange& conflicts() const { return conflicts_; }
   const PeerTable& peers() const { return peers_; }
+  const Zones& zones() const { return zones_; }
+  ReplicaProgress progress() const;
+  // Whether the transport holds writes for a peer.
+  bool is_sending() const;
   // What `peer` has reported durable.
   VersionVector held_by(MemberId peer) const;
   // The number of keys whose current content `peer` has not reported, estimated above 10,000.
@@ -299,14 +303,15 @@ class Replica {
   // Each component uses only those above it.
   Journal journal_;
   PeerTable peers_;
+  Zones zones_{options_, peers_};
   CausalState causal_{options_.node};
   CellStore cells_{table_, journal_};
   DeltaBuffer buffer_;
   ProvisionalWrites provisional_;
   ExposedWrites exposed_{provisional_};
   Stability stability_{journal_, peers_, causal_, cells_};
-  ConflictExchange conflicts_{journal_, peers_, stability_, cells_.books().log()};
-  Pusher pusher_{options_, journal_, exposed_};
+  ConflictExchange conflicts_{options_, journal_, peers_, stability_, cells_.books().log()};
+  Pusher pusher_{options_, journal_, exposed_, zones_};
   LocalWriter writer_{options_, journal_, peers_, causal_, cells_, provisional_, exposed_, pusher_};
   TimestampRepair timestamps_{journal_, peers_, causal_, cells_, provisional_, exposed_, writer_};
   StaleWrites stale_{journal_, causal_, cells_, exposed_, stability_, writer_};
@@ -314,7 +319,8 @@ class Replica {
   Rebuild rebuild_{table_, journal_, peers_, causal_, cells_, stability_, writer_, sealer_};
   RemoteApplier applier_{journal_, causal_, cells_, buffer_, stability_, writer_, stale_, sealer_};
   SyncStage stage_{options_, table_, journal_, causal_, cells_, applier_};
-  SyncClient client_{options_, rng_, journal_, peers_, causal_, cells_, writer_, applier_, stage_};
+  SyncClient client_{options_, rng_,    journal_, peers_, causal_,
+                     cells_,   writer_, applier_, stage_, zones_};
   SyncServer server_{options_, rng_,       journal_, causal_, cells_,
                      exposed_, stability_, writer_,  stage_};
   Dot last_answer_;

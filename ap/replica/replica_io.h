@@ -9,6 +9,7 @@
 
 #include "ap/replica/changes.h"
 #include "ap/wire/message.h"
+#include "core/api/transfer.h"
 #include "core/storage/disk.h"
 #include "core/util/cluster_version.h"
 #include "core/util/limits.h"
@@ -16,8 +17,10 @@
 
 namespace capstan::ap {
 
-// A sync client restarts a session that has been silent for this many ticks.
-inline constexpr std::uint64_t kSyncTimeoutTicks = 30;
+// The time in which a sync server must answer or send a keep-alive.
+inline constexpr Micros kSyncPatience = 300 * kMillisecond;
+
+constexpr Micros time_at(std::uint64_t ticks) { return static_cast<Micros>(ticks) * kTick; }
 
 struct Event {
   bool alarm = false;  // an invariant or an assumption does not hold; otherwise just news
@@ -53,6 +56,19 @@ struct ReplicaOptions {
   std::uint64_t seed = 0;
   // Decides which formats the replica may write.
   std::function<ClusterVersion()> cluster_version = [] { return ClusterVersion::kNewest; };
+  std::string zone = {};  // see ap/replica/zones.h; empty: none
+  // The streams of this replication group; see PeerStreams.
+  std::function<StreamState(MemberId, StreamKind)> stream = [](MemberId, StreamKind) {
+    return StreamState();
+  };
+  std::function<void(MemberId, StreamKind)> cancel = [](MemberId, StreamKind) {};
+
+  // A transfer of this replica. The peer can run one of the same kind in the other direction.
+  StreamState sync_streams(MemberId peer, StreamKind outgoing, StreamKind incoming) const {
+    StreamState both = stream(peer, outgoing);
+    both.arriving = stream(peer, incoming).arriving;
+    return both;
+  }
 };
 
 // Counted where messages are packed, without frame headers.

@@ -13,10 +13,9 @@ namespace {
 constexpr std::uint64_t kPushLagTicks = 10;  // lag that pushes may still repair
 constexpr std::uint64_t kRelayLagTicks = 2;  // lag of writes whose origin is unreachable
 constexpr std::uint64_t kAheadTicks = 50;    // for buckets that stay ahead at a peer
-// A silent session restarts and keeps its coverage. The timeout doubles until a slice arrives, so
-// that a slow disk cannot cause endless restarts.
-constexpr std::uint64_t kSyncTimeoutTicksMax = 240;
-constexpr std::uint64_t kImportTimeoutTicks = 500;
+// The links of a heal open one after the other, and the gateway must learn of them first.
+constexpr std::uint64_t kRemoteLagTicks = 50;
+constexpr Micros kImportPatience = 5 * kSecond;
 
 }  // namespace
 
@@ -31,7 +30,13 @@ void SyncClient::reconnected(MemberId peer) {
 }
 
 void SyncClient::cancel(MemberId peer) {
-  if (session_ && session_->peer == peer) session_.reset();
+  if (!session_ || session_->peer != peer) return;
+  session_.reset();
+  options_.cancel(peer, StreamKind::kSyncRequests);
+}
+
+bool SyncClient::can_fetch_from(MemberId peer) const {
+  return !paused_ && peers_.at(peer).reachable && !lags_.at(peer).timed_out;
 }
 
 void SyncClient::claim_changed(MemberId peer) {
@@ -60,9 +65,11 @@ void SyncClient::update_lag(MemberId peer, Lag& lag) {
   if (lag.missing && ours.covers(*lag.missing)) lag.missing.reset();
   if (!lag.covered) lag.covered = ours.covers(theirs.claim.vector);
   if (lag.covered) {
-    lag.reconnected = false;
+    lag.reconnected = lag.timed_out = false;
   } else if (!lag.missing) {
     lag.missing = theirs.claim.vector;
+    lag.missing_since = ticks_;
+  } else if (lag.missing_since < ticks_ && is_arriving(*lag.missing)) {
     lag.missing_since = ticks_;
   }
   // An interrupted sync of release 0.2.0 leaves buckets ahead. If its server then loses its disk,
@@ -86,11 +93,30 @@ bool SyncClient::lacks_relayed(const VersionVector& theirs) const {
   });
 }
 
+// Whether pushes that are under way will bring the missing ones of `writes`. Some of those may
+// already wait in the buffer for the others.
+bool SyncClient::is_arriving(const VersionVector& writes) const {
+  bool is_any_arriving = false;
+  for (const auto& [actor, needed] : writes.entries()) {
+    const Sequence held = causal_.vector().of(actor);
+    if (held >= needed) continue;
+    const DeltaBuffer::Reach buffered = applier_.buffer().reach(actor, held);
+    if (buffered.last >= needed) continue;
+    const std::optional<MemberId> origin = peers_.member_of(actor);
+    if (!origin || buffered.ends_at_gap ||
+        !options_.stream(*origin, StreamKind::kPushes).arriving) {
+      return false;
+    }
+    is_any_arriving = true;
+  }
+  return is_any_arriving && !mutants::arriving_pushes_pulled;
+}
+
 SyncClient::Import SyncClient::import(SyncSlice slice) {
   const bool begins = slice.number == 0 && slice.first_bucket == 0;
   if (!begins && !expects({}, slice)) return Import::kInterrupted;
   if (begins && ((session_ && session_->peer) || stage_.is_complete())) return Import::kBusy;
-  if (!begins) session_->active_tick = ticks_;
+  if (!begins) timer_.progressed(time_at(ticks_));
   if (paused_ || cells_.table().bytes() > options_.table_bytes_max) return Import::kBusy;
   if (begins) {
     session_ = Session();
@@ -101,45 +127,71 @@ SyncClient::Import SyncClient::import(SyncSlice slice) {
   return Import::kTaken;
 }
 
+bool SyncClient::has_timed_out() {
+  const Micros now = time_at(ticks_);
+  if (!session_->peer) {
+    return timer_.has_expired(now, {}, kImportPatience) && !mutants::import_never_ends;
+  }
+  return timer_.has_expired(
+      now,
+      options_.sync_streams(session_->peer, StreamKind::kSyncRequests, StreamKind::kSyncReplies),
+      kSyncPatience);
+}
+
 void SyncClient::consider_start() {
+  if (session_ && !has_timed_out()) return;
   if (session_ && !session_->peer) {
-    if (ticks_ - session_->active_tick <= kImportTimeoutTicks || mutants::import_never_ends) return;
     session_.reset();
     stage_.discard();
   }
   if (session_) {
-    if (ticks_ - session_->active_tick <= timeout_ticks_) return;
-    timeout_ticks_ = std::min(2 * timeout_ticks_, kSyncTimeoutTicksMax);
-    // A peer with a hung disk sends heartbeats but no data, so the next peer gets a turn.
+    // The next session keeps the coverage. The backoff prevents endless restarts on a slow disk.
+    timer_.back_off();
+    lags_.at(session_->peer).timed_out = true;
+    // A peer with a hung disk sends heartbeats but no data, so the next peer gets a turn. A peer in
+    // another zone gets it only after the usual wait.
     const auto& all = peers_.all();
     auto next = all.find(session_->peer);
     session_.reset();
     for (std::size_t i = 1; i < all.size() && !paused_; ++i) {
       if (++next == all.end()) next = all.begin();
       const auto& [id, peer] = *next;
-      if (peer.reachable && causal_.vector().lacks(peer.claim.vector) > 0) return start(id, false);
+      if (may_ask(id) && causal_.vector().lacks(peer.claim.vector) > 0) return start(id, false);
     }
   }
   if (ticks_ < next_start_tick_ || paused_ || stage_.is_complete()) return;
   if (const MemberId peer = choose_peer()) start(peer, false);
 }
 
+bool SyncClient::may_ask(MemberId peer) const {
+  const auto lag = lags_.find(peer);
+  if (lag == lags_.end() || !peers_.at(peer).reachable) return false;
+  if (!zones_.is_remote(peer)) return true;
+  return lag->second.missing && zones_.may_pull_from(peer) &&
+         ticks_ - lag->second.missing_since >= ticks_to_wait(peer, lag->second);
+}
+
+std::uint64_t SyncClient::ticks_to_wait(MemberId peer, const Lag& lag) const {
+  if (zones_.is_remote(peer)) return kRemoteLagTicks * (zones_.has_senior() ? 2 : 1);
+  if (lag.reconnected) return 0;
+  return lacks_relayed(peers_.at(peer).claim.vector) ? kRelayLagTicks : kPushLagTicks;
+}
+
 // Returns no member if no sync is due.
 MemberId SyncClient::choose_peer() {
-  for (const MemberId id : applier_.buffer().overdue_senders()) {
-    if (const auto* peer = peers_.find(id); peer != nullptr && peer->reachable) return id;
+  const auto is_expected = [this](const VersionVector& needed) { return is_arriving(needed); };
+  for (const MemberId id : applier_.buffer().overdue_senders(is_expected)) {
+    if (may_ask(id) && !zones_.is_remote(id)) return id;
   }
   MemberId best;
-  std::uint64_t most = 0;
+  std::pair<bool, std::uint64_t> most;  // whether it is near, and the writes that it would bring
   for (const auto& [id, lag] : lags_) {
-    if (!lag.missing || !peers_.at(id).reachable) continue;
-    const VersionVector& theirs = peers_.at(id).claim.vector;
-    const std::uint64_t wait = lag.reconnected         ? 0
-                               : lacks_relayed(theirs) ? kRelayLagTicks
-                                                       : kPushLagTicks;
-    if (ticks_ - lag.missing_since < wait) continue;
-    if (const std::uint64_t count = causal_.vector().lacks(theirs); count > most) {
-      most = count;
+    if (!lag.missing || !may_ask(id) || ticks_ - lag.missing_since < ticks_to_wait(id, lag))
+      continue;
+    if (is_arriving(*lag.missing)) continue;
+    const std::pair gain{!zones_.is_remote(id), causal_.vector().lacks(peers_.at(id).claim.vector)};
+    if (gain.second > 0 && gain > most) {
+      most = gain;
       best = id;
     }
   }
@@ -166,7 +218,7 @@ void SyncClient::start(MemberId peer, bool full) {
 }
 
 void SyncClient::send_request() {
-  session_->active_tick = ticks_;
+  timer_.restart(time_at(ticks_));
   if (session_->full() && !session_->progress.listing->advance()) return;
   session_->requested = true;
   if (stage_.is_outdated()) stage_.discard();
@@ -203,8 +255,8 @@ void SyncClient::receive(SyncSlice slice) {
   Session& session = *session_;
   SyncProgress& progress = session.progress;
   if (!slice.packed) slice.packed = shared_bytes(pack_slice(slice));
-  session.active_tick = ticks_;
-  timeout_ticks_ = kSyncTimeoutTicks;
+  timer_.progressed(time_at(ticks_));
+  if (session.peer) lags_.at(session.peer).timed_out = false;
   if (!slice.vector.empty()) progress.vector = slice.vector;
   if (session.next_number++ == 0) progress.first_vector = progress.vector;
   session.run = slice.run;
@@ -239,7 +291,7 @@ void SyncClient::accept(std::vector<SyncSlice> parts) {
 
 // Data that arrives faster than checkpoints can write it waits at the peer, not in memory.
 void SyncClient::request_more() {
-  session_->active_tick = ticks_;
+  timer_.restart(time_at(ticks_));
   if (cells_.table().bytes() > options_.table_bytes_max) return;
   for (; session_->owed > 0; --session_->owed) {
     journal_.send_sync(session_->peer, SyncMore{session_->id});
@@ -266,7 +318,7 @@ void SyncClient::receive(MemberId from, const SketchWanted& wanted) {
 }
 
 void SyncClient::send_sketch() {
-  session_->active_tick = ticks_;
+  timer_.restart(time_at(ticks_));
   if (!session_->progress.listing->encode(session_->sketch)) return;
   SymbolRange done = std::exchange(session_->sketch, {});
   journal_.send_sync(session_->peer, Sketch{session_->id, static_cast<std::uint32_t>(done.first),
@@ -282,7 +334,7 @@ void SyncClient::receive(MemberId from, const SyncRefused& refused) {
 
 bool SyncClient::keep_alive(MemberId from, const SyncMore& more) {
   if (!is_session(from, more.session)) return false;
-  session_->active_tick = ticks_;
+  timer_.restart(time_at(ticks_));
   return true;
 }
 

@@ -3,7 +3,10 @@
 //
 // A sync starts when a heartbeat shows missing dots. It starts at once if the link has just come
 // back, or if their origin is unreachable. Otherwise a push is probably on its way, so it waits
-// 100 ms. A sync that fits into one read is merged on arrival, and a longer one is staged
+// 100 ms, and for as long as the transport reports that the missing pushes are arriving. A peer in
+// another zone is asked last, and only by the gateway (ap/replica/zones.h).
+//
+// A sync that fits into one read is merged on arrival, and a longer one is staged
 // (ap/replica/sync_stage.h). The replica then covers the vector that the first slice carried.
 //
 // Invariants: at most one session runs, and none while a complete sync is staged. Its slices are
@@ -17,6 +20,7 @@
 
 #include "ap/replica/remote_applier.h"
 #include "ap/replica/sync_stage.h"
+#include "ap/replica/zones.h"
 #include "core/util/random.h"
 
 namespace capstan::ap {
@@ -25,7 +29,7 @@ class SyncClient {
  public:
   SyncClient(const ReplicaOptions& options, Rng& rng, Journal& journal, PeerTable& peers,
              CausalState& causal, CellStore& cells, LocalWriter& writer, RemoteApplier& applier,
-             SyncStage& stage)
+             SyncStage& stage, const Zones& zones)
       : options_(options),
         rng_(rng),
         journal_(journal),
@@ -34,7 +38,8 @@ class SyncClient {
         cells_(cells),
         writer_(writer),
         applier_(applier),
-        stage_(stage) {}
+        stage_(stage),
+        zones_(zones) {}
 
   void add_peer(MemberId peer) { lags_.try_emplace(peer); }
   void remove_peer(MemberId peer);
@@ -45,6 +50,8 @@ class SyncClient {
   void claim_changed(MemberId peer);
   void pause(bool paused) { paused_ = paused; }
   bool paused() const { return paused_; }
+  // Whether this replica can be the gateway of its zone for `peer`.
+  bool can_fetch_from(MemberId peer) const;
 
   // Advances time, and the listing or sketch of a full sync.
   void tick();
@@ -70,6 +77,7 @@ class SyncClient {
     bool covered = false;                  // the local vector covers its claim
     std::optional<VersionVector> missing;  // its claim when the lag was first noticed
     std::uint64_t missing_since = 0;       // tick
+    bool timed_out = false;                // its last session did
     std::uint64_t ahead_since = 0;         // tick since which only buckets differ, or 0
   };
   struct Session {
@@ -82,8 +90,7 @@ class SyncClient {
     SyncProgress progress;
     std::vector<SyncSlice> parts;  // of a split bucket
     int owed = 0;                  // slices received for which no successor has been requested
-    std::uint64_t active_tick = 0;
-    SymbolRange sketch;  // that the server has asked for; empty if none
+    SymbolRange sketch;            // that the server has asked for; empty if none
 
     bool full() const { return progress.listing != nullptr; }
   };
@@ -91,6 +98,10 @@ class SyncClient {
   bool is_session(MemberId peer, std::uint64_t id) const;
   void update_lag(MemberId peer, Lag& lag);
   bool lacks_relayed(const VersionVector& theirs) const;
+  bool is_arriving(const VersionVector& writes) const;
+  std::uint64_t ticks_to_wait(MemberId peer, const Lag& lag) const;
+  bool may_ask(MemberId peer) const;
+  bool has_timed_out();
   void consider_start();
   MemberId choose_peer();
   void start(MemberId peer, bool full);
@@ -109,12 +120,13 @@ class SyncClient {
   LocalWriter& writer_;
   RemoteApplier& applier_;
   SyncStage& stage_;
+  const Zones& zones_;
   std::map<MemberId, Lag> lags_;
   std::optional<Session> session_;
   MemberId staged_from_;  // its heartbeat can be older than its slices
   bool paused_ = false;
   std::uint64_t ticks_ = 0, next_start_tick_ = 0;
-  std::uint64_t timeout_ticks_ = kSyncTimeoutTicks;
+  TransferTimer timer_;  // of the session; its backoff lasts until a slice arrives
 };
 
 }  // namespace capstan::ap

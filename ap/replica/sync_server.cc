@@ -15,7 +15,7 @@
 namespace capstan::ap {
 namespace {
 
-constexpr std::uint64_t kIdleSessionTicks = 1000;
+constexpr Micros kRequesterPatience = 10 * kSecond;
 constexpr int kCredit = 2;  // slices on the network or on their way to the requester's disk
 constexpr std::size_t kFirstSymbols = 256, kFewSymbols = 16;
 constexpr std::size_t kSymbolsAtOnce = std::size_t{32} * 1024;  // about 900 kB
@@ -32,6 +32,11 @@ std::size_t vectors_bytes(const SyncSlice& slice) {
 
 }  // namespace
 
+void SyncServer::cancel(MemberId peer) {
+  sessions_.erase(peer);
+  options_.cancel(peer, StreamKind::kSyncReplies);
+}
+
 void SyncServer::remove_peer(MemberId peer) {
   cancel(peer);
   finished_.erase(peer);
@@ -41,15 +46,18 @@ bool SyncServer::serves_full_sync() const {
   return std::ranges::any_of(sessions_, [](const auto& at) { return at.second.request.full; });
 }
 
-void SyncServer::receive(MemberId from, const SyncRequest& request) {
+bool SyncServer::receive(MemberId from, const SyncRequest& request) {
   using Why = SyncRefused::Why;
+  options_.cancel(from, StreamKind::kSyncReplies);  // the requester has left its last session
   if (exposed_.held_back_from(from) ||
       (options_.cluster_version() < ClusterVersion::k4 && !mutants::horizon_sent_first &&
        must_pull_first(stability_, causal_.vector(), from, request.vector))) {
-    return journal_.send_sync(from, SyncRefused{request.session, Why::kUnknownSession});
+    journal_.send_sync(from, SyncRefused{request.session, Why::kUnknownSession});
+    return false;
   }
   if (!request.full && !request.vector.covers(stability_.trimmed()) && !mutants::no_horizon) {
-    return journal_.send_sync(from, SyncRefused{request.session, Why::kNeedFull});
+    journal_.send_sync(from, SyncRefused{request.session, Why::kNeedFull});
+    return false;
   }
   Session& session = sessions_[from];
   // A requester that timed out gets the same listing. It has the keys added since, and nothing has
@@ -59,11 +67,15 @@ void SyncServer::receive(MemberId from, const SyncRequest& request) {
   session.request = request;
   session.run = static_cast<std::uint32_t>(rng_.next());
   session.credit = kCredit;
-  session.active_tick = ticks_;
-  if (!request.full) return serve(from, session);
+  session.timer.progressed(time_at(ticks_));
+  if (!request.full) {
+    serve(from, session);
+    return !stage_.is_publishing();
+  }
   if (!listing) listing = cells_.list_keys(KeyListing::Role::kServer, options_.list_keys_max);
   session.listing = std::move(listing);
   if (session.listing->advance()) compare_or_serve(from, session);
+  return false;
 }
 
 void SyncServer::receive(MemberId from, const SyncMore& more) {
@@ -75,7 +87,7 @@ void SyncServer::receive(MemberId from, const SyncMore& more) {
   }
   Session& session = at->second;
   session.credit = std::min(session.credit + 1, kCredit);
-  session.active_tick = ticks_;
+  session.timer.progressed(time_at(ticks_));
   if (session.comparison != Comparison::kRunning) serve(from, session);
 }
 
@@ -87,7 +99,7 @@ void SyncServer::receive(MemberId from, Sketch sketch) {
       session.ours.symbols.size() != sketch.symbols.size()) {
     return;
   }
-  session.active_tick = ticks_;
+  session.timer.progressed(time_at(ticks_));
   session.theirs = std::move(sketch.symbols);
   compare(from, session);
 }
@@ -98,7 +110,7 @@ void SyncServer::tick() {
   for (auto& [peer, session] : sessions_) {
     if (session.waits_for_publication) waiting.push_back(peer);
     if (!session.listing || session.listing->complete()) continue;
-    session.active_tick = ticks_;
+    session.timer.progressed(time_at(ticks_));
     if (session.listing->advance()) {
       listed.push_back(peer);
     } else {
@@ -111,13 +123,18 @@ void SyncServer::tick() {
     if (session.comparison == Comparison::kRunning) comparing.push_back(peer);
   }
   for (const MemberId peer : comparing) compare(peer, sessions_.at(peer));
-  std::erase_if(sessions_,
-                [&](const auto& at) { return ticks_ - at.second.active_tick > kIdleSessionTicks; });
+  for (auto at = sessions_.begin(); at != sessions_.end();) {
+    const StreamState link =
+        options_.sync_streams(at->first, StreamKind::kSyncReplies, StreamKind::kSyncRequests);
+    const bool is_abandoned =
+        at->second.timer.has_expired(time_at(ticks_), link, kRequesterPatience);
+    at = is_abandoned ? sessions_.erase(at) : std::next(at);
+  }
   cells_.sweep_snapshots();
 }
 
 void SyncServer::send_keep_alive(MemberId to, const Session& session) {
-  if (ticks_ % (kSyncTimeoutTicks / 3) == 0) {
+  if (time_at(ticks_) % (kSyncPatience / 3) == 0) {
     journal_.send_sync(to, SyncMore{session.request.session});
   }
 }
@@ -207,7 +224,8 @@ void SyncServer::serve(MemberId to, Session& session) {
   if (!session.snapshot) take_snapshot(session);
   bool last = false;
   for (; session.credit > 0 && !last; --session.credit) {
-    SyncSlice slice = next_slice(session);
+    SyncSlice slice = next_slice(
+        session, options_.stream(to, StreamKind::kSyncReplies).message_bytes(options_.slice_bytes));
     last = slice.last;
     journal_.sync_bytes().ident += vectors_bytes(slice);
     for (const CellState& cell : slice.cells) {
@@ -224,7 +242,7 @@ void SyncServer::serve(MemberId to, Session& session) {
 
 // A slice takes complete buckets while they fit, so that the receiver can store it on arrival. Only
 // a bucket that fills a slice by itself is split.
-SyncSlice SyncServer::next_slice(Session& session) {
+SyncSlice SyncServer::next_slice(Session& session, std::size_t slice_bytes) {
   CAPSTAN_ASSERT(session.next_bucket < kBuckets && !writer_.has_batch());
   SyncSlice slice;
   slice.session = session.request.session;
@@ -240,12 +258,12 @@ SyncSlice SyncServer::next_slice(Session& session) {
     slice.trimmed = session.trimmed;
   }
   std::size_t bytes = 0;
-  while (session.next_bucket < kBuckets && bytes < options_.slice_bytes) {
+  while (session.next_bucket < kBuckets && bytes < slice_bytes) {
     const auto bucket = static_cast<Bucket>(session.next_bucket);
     const bool begun = std::exchange(session.in_bucket, true);
     const std::size_t cells_before = slice.cells.size();
     if (!begun) gather(session, bucket);
-    for (; !session.keys.empty() && bytes < options_.slice_bytes; session.keys.pop_front()) {
+    for (; !session.keys.empty() && bytes < slice_bytes; session.keys.pop_front()) {
       std::optional<Cell> cell = session.snapshot->load(session.keys.front());
       if (!cell) continue;
       slice.cells.push_back({std::move(session.keys.front()), std::move(cell->value), cell->deletes,

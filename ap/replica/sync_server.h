@@ -1,5 +1,5 @@
 // The answering side of anti-entropy. It sends the cells that the requester lacks, bucket by
-// bucket, in slices of about 1 MiB. All slices of a session come from one snapshot
+// bucket, in slices of up to 1 MiB. All slices of a session come from one snapshot
 // (ap/replica/cell_snapshots.h). No snapshot is taken while the replica publishes a sync itself.
 //
 // A requester below the GC horizon, such as a restored backup, needs a full sync (I8 in
@@ -50,12 +50,13 @@ class SyncServer {
         writer_(writer),
         stage_(stage) {}
 
-  void receive(MemberId from, const SyncRequest& request);
+  // Returns true if the session has begun to send a snapshot of the current state.
+  bool receive(MemberId from, const SyncRequest& request);
   void receive(MemberId from, const SyncMore& more);
   void receive(MemberId from, Sketch sketch);
   // Advances listings and comparisons, and expires idle sessions.
   void tick();
-  void cancel(MemberId peer) { sessions_.erase(peer); }
+  void cancel(MemberId peer);
   void remove_peer(MemberId peer);
   // A full sync relies on the change index from its start, so no tombstone may be collected.
   bool serves_full_sync() const;
@@ -69,7 +70,7 @@ class SyncServer {
     bool in_bucket = false;  // `keys` belong to next_bucket, which is partly sent
     std::deque<std::string> keys;
     int credit = 0;
-    std::uint64_t active_tick = 0;
+    TransferTimer timer;
     bool waits_for_publication = false;
 
     // The replica at the first slice.
@@ -97,7 +98,7 @@ class SyncServer {
   void serve(MemberId to, Session& session);
   bool needs_whole(const SyncRequest& request, Bucket bucket) const;
   void take_snapshot(Session& session);
-  SyncSlice next_slice(Session& session);
+  SyncSlice next_slice(Session& session, std::size_t slice_bytes);
   void gather(Session& session, Bucket bucket);
 
   const ReplicaOptions& options_;

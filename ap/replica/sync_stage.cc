@@ -209,6 +209,15 @@ AheadVectors SyncStage::ahead() const {
   return out;
 }
 
+std::uint64_t SyncStage::staged_writes() const {
+  std::uint64_t sum = 0, begin = 0;
+  for (const Coverage& session : coverage_ | std::views::reverse) {
+    sum += causal_.vector().lacks(session.vector) * (session.end_bucket - begin);
+    begin = session.end_bucket;
+  }
+  return sum / kBuckets;
+}
+
 void SyncStage::discard() {
   CAPSTAN_ASSERT(!is_complete());
   if (is_receiving()) clear();

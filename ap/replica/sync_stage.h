@@ -59,6 +59,8 @@ class SyncStage {
   AheadVectors ahead() const;
   // Stages one read of a server. It has several parts if a bucket was split.
   void add(std::vector<SyncSlice> parts, const SyncProgress& progress);
+  // An estimate of the missing writes that are staged, from the share of the staged buckets.
+  std::uint64_t staged_writes() const;
   // Erases an incomplete sync.
   void discard();
   // Whether other sources have made an incomplete sync unsafe, or needless.

@@ -2,7 +2,7 @@
 // lays out the big ones, and ap/wire/packed.cc describes the layout.
 //
 //     writer ── Delta ──────────────────► every peer     each own batch once, in order
-//            ── Relayed ─► relay ── Relayed ─► its part  the same in a large group
+//            ── Relayed ─► relay ── Relayed ─► its part  the same in a large group or a zone
 //     all    ── Beat ───────────────────► every peer     vector, digest, clock, who is alive
 //            ── Still ──────────────────► every peer     nothing new since; who does not know, asks
 //     prober ── Ping ─► peer ── Pong ───► prober         or through a third: PingFor
@@ -116,6 +116,9 @@ struct Beat {
   enum class Login : std::uint8_t { kUnknown, kNotRequired, kRequired };
   Login login = Login::kUnknown;
   ConflictSummary conflicts = {};  // sent from cluster version 4
+  // From cluster version 5; see ap/replica/zones.h. Only a member with a zone has sources.
+  std::string zone = {};
+  std::vector<MemberId> sources = {};  // ascending
   friend bool operator==(const Beat&, const Beat&) = default;
 };
 

@@ -108,6 +108,14 @@ CAPSTAN_AP_MUTANT(excluded_member_collects);  // it drops a tombstone before its
 CAPSTAN_AP_MUTANT(lone_joiner_collects);  // it garbage-collects before it knows the members
 CAPSTAN_AP_MUTANT(displaced_actor_kept);  // a running peer stays refused after another disk's beat
 
+// Slow links and zones
+CAPSTAN_AP_MUTANT(arriving_pushes_pulled);     // a sync fetches the writes that are being pushed
+CAPSTAN_AP_MUTANT(pushes_follow_gap);          // pushes that a sync must bring anyway are sent
+CAPSTAN_AP_MUTANT(zones_pushed_directly);      // a write crosses once for each remote member
+CAPSTAN_AP_MUTANT(every_member_pulls_across);  // so does a heal
+CAPSTAN_AP_MUTANT(gateway_assumed_linked);     // a zone waits for a gateway that has no link
+CAPSTAN_AP_MUTANT(remote_heartbeats_unpaced);  // heartbeats fill the link between two zones
+
 // The conflict log
 CAPSTAN_AP_MUTANT(conflicts_not_copied);       // an entry stays on the replica that has logged it
 CAPSTAN_AP_MUTANT(copied_conflicts_unlogged);  // a crash loses the copied entries

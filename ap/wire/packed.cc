@@ -52,7 +52,7 @@
 // packed_bodies.cc declares the other messages. Kinds 17 and 18 need cluster version 3, and a
 // heartbeat's login flags need version 2. A no-change heartbeat holds the XXH3-64 of the last
 // heartbeat with its wall time zeroed. Kinds 19 and 20 and a heartbeat's conflict summary need
-// version 4.
+// version 4. A heartbeat's zone needs version 5.
 #include "ap/wire/packed.h"
 
 #include <algorithm>

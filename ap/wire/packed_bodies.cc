@@ -5,6 +5,7 @@
 #include <functional>
 
 #include "ap/wire/packed_parts.h"
+#include "core/api/zone.h"
 #include "core/util/check.h"
 #include "core/util/fields.h"
 #include "core/util/limits.h"
@@ -38,18 +39,24 @@ void fields(auto io, Like<Beat> auto& b) {
   bool names_you = bool(b.you.node);
   io.flags(names_you);
   if (names_you) io.custom(b.you, put_actor, read_actor);
-  int flags = b.exposed | b.keeps_back << 1 | b.names_more << 2 | static_cast<int>(b.login) << 3;
-  io.u8(flags);
+  int flags = b.exposed | b.keeps_back << 1 | b.names_more << 2 | static_cast<int>(b.login) << 3 |
+              int{!b.zone.empty()} << 5;
+  io.u8(flags, 63);
   io.assign(b.exposed, (flags & 1) != 0);
   io.assign(b.keeps_back, (flags & 2) != 0);
   io.assign(b.names_more, (flags & 4) != 0);
-  io.assign(b.login, static_cast<Beat::Login>(flags >> 3));
+  io.assign(b.login, static_cast<Beat::Login>(flags >> 3 & 3));
   io.require(b.login <= Beat::Login::kRequired);
   io.u64(b.time, kStampMax - 1);
   io.u64(b.group);
   io.u64(b.past_lives);
   io.varint(b.life, kLifeMax);
   io.list(b.views, kAsView, kApMembersMax);
+  if ((flags & 32) != 0) {
+    io.bytes(b.zone);
+    io.list(b.sources, kAsU64, kApMembersMax);
+    io.require(is_zone_name(b.zone) && std::ranges::is_sorted(b.sources));
+  }
   if (!io.has_tail(b.conflicts.total > 0)) return;
   io.varint(b.conflicts.total, kSequenceMax);
   io.u64(b.conflicts.digest);

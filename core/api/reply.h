@@ -241,6 +241,18 @@ struct PeerStatus {
   // AP: keys whose present content came with these; above 10,000 estimated. -1: not known, since
   // the two have to be compared whole.
   std::int64_t lacks_keys = 0;
+  std::string zone = {};  // AP: as it has announced; empty: none
+};
+// A replication group that is behind on this node (node/machine/catch_up_meter.h). The unit is a
+// write in AP mode, and a log entry in CP mode.
+struct CatchUpStatus {
+  Mode mode = Mode::kCp;
+  std::string keyspace = {};  // the prefix of an AP keyspace
+  std::uint64_t behind = 0;
+  std::uint64_t received_per_second = 0, written_per_second = 0;
+  std::uint64_t bytes_per_second = 0;  // that this node receives in all groups
+  Micros remaining = 0;                // 0: unknown, or it does not catch up
+  bool exceeds_link = false;           // the writes arrive faster than the link carries them
 };
 // See node/lifecycle/lifecycle.h.
 struct LifecycleStatus {
@@ -300,6 +312,7 @@ struct StatusResult {
   std::uint64_t quota_bytes = 0;                     // the storage quota; 0: none
   int cluster_version = 1, max_cluster_version = 1;  // active, and supported by this node
   LifecycleStatus lifecycle;
+  std::vector<CatchUpStatus> catch_up;
   Consistency consistency;  // of a request that sets no level
   std::string no_quorum;    // AP: why this node cannot give `quorum`, as a clause; empty: it can
   // The requests since the start, by ConsistencyLevel.

@@ -13,6 +13,8 @@ inline bool progress_early = false;         // 38: a progress message names what
 inline bool deleted_store_is_new = false;   // a deleted AP store opens as an intact, empty one
 inline bool retry_without_rewrite = false;  // a sync is retried without writing its groups again
 inline bool gap_follows_unsynced = false;   // recovery does not sync the records before a new gap
+inline bool timer_runs_in_transit = false;  // a transfer restarts although its bytes are arriving
+inline bool message_size_fixed = false;     // a message is too large for a link that keeps breaking
 #else
 inline constexpr bool no_directory_sync = false;
 inline constexpr bool rot_cut_as_torn = false;
@@ -22,6 +24,8 @@ inline constexpr bool progress_early = false;
 inline constexpr bool deleted_store_is_new = false;
 inline constexpr bool retry_without_rewrite = false;
 inline constexpr bool gap_follows_unsynced = false;
+inline constexpr bool timer_runs_in_transit = false;
+inline constexpr bool message_size_fixed = false;
 #endif
 
 }  // namespace capstan::mutants

@@ -26,7 +26,7 @@ inline constexpr std::string_view kNotApplied = " Not applied; safe to retry.";
 // The bits of a message number above these identify the start that sent it.
 inline constexpr int kForwardSeriesBits = 32;
 
-// A large message takes longer, and needless copies of it would delay everything else.
+// A large message takes longer to store, and needless copies would delay everything else.
 constexpr Micros resend_timeout(std::size_t message_bytes) {
   return (1 + static_cast<Micros>(message_bytes >> 20)) * kResendAfter;
 }

@@ -109,12 +109,13 @@ void load_rows_of(const Table& table, const Entry& entry) {
 
 }  // namespace
 
-Engine::State::State(EngineConfig c, Base& base, Disk& disk, Sender& sender,
+Engine::State::State(EngineConfig c, Base& base, Disk& disk, Sender& transport,
                      const Recovered& recovered, Mode own)
     : config(std::move(c)),
       table(base, config.base_failed),
       machine(table, own, config.interpret_script),
       rng(config.seed ^ config.self.value),
+      sender(transport),
       ctx{config, base, disk, sender, table, machine, raft, rng},
       raft(raft_options(ctx), recover(recovered), rng.split()) {
   table.cache_key_index(config.key_cache_bytes);
@@ -607,7 +608,10 @@ void Engine::peer_connected(MemberId peer) {
   state_->transfer.on_connected(peer);
   if (peer == raft().leader()) state_->proposals.resend(true);
 }
-void Engine::peer_disconnected(MemberId peer) { state_->raft.peer_disconnected(peer); }
+void Engine::peer_disconnected(MemberId peer) {
+  state_->sender.disconnected(peer);
+  state_->raft.peer_disconnected(peer);
+}
 
 bool Engine::ready() const {
   const State& s = *state_;
@@ -630,6 +634,25 @@ std::optional<Engine::Transfer> Engine::incoming_transfer() const {
   if (done == 0) return std::nullopt;
   const std::optional<std::uint64_t> backlog = state_->lag.backlog_bytes();
   return Transfer{done, backlog ? done + *backlog : 0};
+}
+
+bool Engine::is_transferring(MemberId peer) const {
+  return state_->sender.stream(peer, kLogStream).in_transit();
+}
+
+// A snapshot counts for its share of the entries that it replaces.
+ReplicaProgress Engine::progress() const {
+  const SnapshotReceiver& snapshot = state_->snapshot_receiver;
+  std::uint64_t received = raft().log().last_index().value;
+  if (snapshot.is_receiving() && snapshot.total_bytes() > 0 && snapshot.last().value > received) {
+    const double share =
+        static_cast<double>(snapshot.received_bytes()) /
+        static_cast<double>(std::max(snapshot.total_bytes(), snapshot.received_bytes()));
+    received +=
+        static_cast<std::uint64_t>(share * static_cast<double>(snapshot.last().value - received));
+  }
+  const bool follows = !raft().is_leader() && state_->quorum.hears_leader();
+  return {received, follows ? state_->lag.leader_commit().value : received};
 }
 
 void Engine::stop(std::move_only_function<void()> done) {

@@ -54,6 +54,9 @@ class Engine final : public capstan::Engine {
   void peer_disconnected(MemberId peer) override;
   void end_turn() override;
   void describe(StatusResult& status) const override;
+  ReplicaProgress progress() const override;
+  // Whether entries or a snapshot wait for the link to `peer`.
+  bool is_transferring(MemberId peer) const;
   bool ready() const override;
   // True if the durable log and the applied state are close enough to the leader's commit index to
   // take part in a commit and to answer a linearizable read promptly (cp/engine/lag_monitor.h).

@@ -23,6 +23,7 @@
 #include "cp/engine/lease_clock.h"
 #include "cp/engine/log_catch_up.h"
 #include "cp/engine/log_retention.h"
+#include "cp/engine/log_sender.h"
 #include "cp/engine/log_writer.h"
 #include "cp/engine/membership.h"
 #include "cp/engine/ordered_reads.h"
@@ -43,7 +44,7 @@
 namespace capstan::cp {
 
 struct Engine::State {
-  State(EngineConfig config, Base& base, Disk& disk, Sender& sender, const Recovered& recovered,
+  State(EngineConfig config, Base& base, Disk& disk, Sender& transport, const Recovered& recovered,
         Mode own);
   ~State() { ctx.task.finish(); }
 
@@ -92,6 +93,7 @@ struct Engine::State {
   Table table;
   StateMachine machine;
   Rng rng;
+  LogSender sender;
   Context ctx;
   LogWriter log{ctx};
   bool halted = false;  // at an undecodable entry or a conflict

@@ -30,6 +30,7 @@ class LagMonitor {
   void end_turn();
 
   bool caught_up() const { return caught_up_; }
+  Index leader_commit() const { return leader_commit_; }
   // The entries that have arrived while this member was behind, and those that are still to come.
   std::uint64_t received_bytes() const { return received_bytes_; }
   std::optional<std::uint64_t> backlog_bytes() const { return backlog_bytes_; }

@@ -32,12 +32,14 @@ bool LogCatchUp::begin_after(MemberId to, Index has) {
   followers_.insert_or_assign(to, Follower{.start = has,
                                            .last_read = {*term, has},
                                            .position = *position,
-                                           .window = {ctx_, to},
+                                           .messages = {ctx_, to},
                                            .read_at = ctx_.now.monotonic});
   return true;
 }
 
 void LogCatchUp::advance() {
+  const Index end = ctx_.raft.log().last_index();
+  if (std::exchange(log_end_, end) != end) log_grew_at_ = ctx_.now.monotonic;
   for (auto at = followers_.begin(); at != followers_.end();) {
     const MemberId to = at->first;
     Follower& follower = at++->second;
@@ -45,12 +47,12 @@ void LogCatchUp::advance() {
     if (progress == ctx_.raft.progress().end() ||
         progress->second.state != Progress::State::kSnapshot) {
       followers_.erase(to);  // Raft has taken over, or this member no longer replicates to it
-    } else if (follower.window.has_failed()) {
+    } else if (follower.messages.has_failed()) {
       ctx_.raft.snapshot_failed(to);
       followers_.erase(to);
     } else {
-      follower.window.acknowledge(progress->second.match.value);
-      follower.window.send();
+      follower.messages.acknowledge(progress->second.match.value);
+      follower.messages.send();
       read_ahead(to, follower);
     }
   }
@@ -60,15 +62,17 @@ bool LogCatchUp::on_accepted(MemberId from) {
   const auto at = followers_.find(from);
   const auto progress = ctx_.raft.progress().find(from);
   if (at == followers_.end() || progress == ctx_.raft.progress().end()) return false;
-  if (!at->second.window.acknowledge(progress->second.match.value)) return false;
+  if (!at->second.messages.acknowledge(progress->second.match.value)) return false;
   adjust_rate(at->second, progress->second.match);
   return true;
 }
 
 bool LogCatchUp::is_paced(MemberId to, const Follower& follower) const {
-  constexpr Micros kLocalRoundTrip = 20 * kMillisecond;
+  constexpr Micros kLocalRoundTrip = 20 * kMillisecond, kIdleAfter = 100 * kMillisecond;
+  if (ctx_.since(log_grew_at_) >= kIdleAfter && !Mutants::on(Mutant::kIdleClusterPaced))
+    return false;
   if (members_.quorum_needs(to) && !Mutants::on(Mutant::kNeededMemberPaced)) return false;
-  return follower.window.round_trip().value_or(0) < kLocalRoundTrip;
+  return follower.messages.stream().least_round_trip < kLocalRoundTrip;
 }
 
 void LogCatchUp::adjust_rate(Follower& follower, Index match) const {
@@ -83,10 +87,11 @@ void LogCatchUp::adjust_rate(Follower& follower, Index match) const {
   follower.measured_at = ctx_.now.monotonic;
 }
 
-// The queue holds one read more than the window, so that the link does not wait for the disk.
+// The queue holds one read more than the transfer wants, so that the link does not wait for the
+// disk.
 void LogCatchUp::read_ahead(MemberId to, Follower& follower) {
   if (follower.read != 0 || follower.last_read.index >= ctx_.raft.log().base().index ||
-      follower.window.queued_bytes() >= follower.window.window() + kLogReadBytesMax) {
+      follower.messages.queued_bytes() >= follower.messages.bytes_wanted() + kLogReadBytesMax) {
     return;
   }
   const bool paced = is_paced(to, follower);
@@ -151,15 +156,15 @@ void LogCatchUp::enqueue(Follower& follower, std::vector<Entry> entries) const {
     do {
       bytes += at->bytes() + kEntryOverheadBytes;
       append.entries.push_back(std::move(*at++));
-    } while (at != entries.end() && bytes + at->bytes() <= follower.window.message_bytes());
+    } while (at != entries.end() && bytes + at->bytes() <= follower.messages.message_bytes());
     follower.last_read = append.entries.back().id();
     append.commit = follower.last_read.index;
     append.backlog_bytes = past_.bytes_behind(follower.last_read.index);
-    follower.window.push(std::move(append), bytes, follower.last_read.index.value);
+    follower.messages.push(std::move(append), bytes, follower.last_read.index.value);
   }
 }
 
-// Any other rejection follows a lost message, which the window sends again.
+// Any other rejection follows a lost message, which the transfer sends again.
 void LogCatchUp::on_rejected(MemberId from, const AppendReply& reply) {
   const auto at = followers_.find(from);
   if (at == followers_.end() || reply.index != at->second.start) return;

@@ -3,10 +3,10 @@
 // Raft treats such a follower as one that receives a snapshot. Its acknowledgements count, and Raft
 // takes over when it reaches the window. A follower gets a snapshot if the disk lacks its entries.
 //
-// Only applied entries are sent. They are read ahead, and a SendWindow streams them. On a local
-// network that would take the processors and disks from client writes, so the reads are paced
-// there. The pace starts low, and doubles whenever a second has not reduced the lag by a thirtieth.
-// A distant follower and one that the quorum needs are not paced.
+// Only applied entries are sent. They are read ahead, and an OrderedTransfer sends them. On a local
+// network that would take the processors and disks from client writes, so the reads are paced while
+// clients write. The pace starts low, and doubles whenever a second has not reduced the lag by a
+// thirtieth. A distant follower and one that the quorum needs are not paced.
 #pragma once
 
 #include <cstddef>
@@ -17,8 +17,8 @@
 #include "cp/engine/context.h"
 #include "cp/engine/log_retention.h"
 #include "cp/engine/membership.h"
+#include "cp/engine/ordered_transfer.h"
 #include "cp/engine/past_log.h"
-#include "cp/engine/send_window.h"
 #include "cp/engine/snapshot.h"
 
 namespace capstan::cp {
@@ -40,9 +40,9 @@ class LogCatchUp {
  private:
   struct Follower {
     Index start;             // the last entry that both logs are assumed to share
-    EntryId last_read;       // and handed to the window
+    EntryId last_read;       // and handed to `messages`
     std::uint64_t position;  // of the WAL group to read next
-    SendWindow window;
+    OrderedTransfer messages;
     std::uint64_t read = 0;  // identifies the running disk read; 0: none
     Micros read_at = 0;      // when the last one began
     Micros rests_until = 0;
@@ -66,6 +66,8 @@ class LogCatchUp {
   SnapshotSender& snapshots_;
   std::map<MemberId, Follower> followers_;
   std::uint64_t last_read_ = 0;
+  Index log_end_;
+  Micros log_grew_at_ = 0;
 };
 
 }  // namespace capstan::cp

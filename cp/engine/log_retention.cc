@@ -4,7 +4,7 @@
 #include <optional>
 
 #include "core/util/trace.h"
-#include "cp/engine/send_window.h"
+#include "cp/engine/ordered_transfer.h"
 #include "cp/raft/mutants.h"
 
 namespace capstan::cp {
@@ -33,8 +33,8 @@ void LogRetention::advance() {
   std::optional<Index> lowest;
   for (auto at = holds_.begin(); at != holds_.end();) {
     auto& [member, hold] = *at;
-    bool keep = needs_disk(member) && (quorum_.heard_within(member, SendWindow::kGiveUp) ||
-                                       ctx_.since(hold.since) < SendWindow::kGiveUp);
+    bool keep = needs_disk(member) && (quorum_.heard_within(member, OrderedTransfer::kGiveUp) ||
+                                       ctx_.since(hold.since) < OrderedTransfer::kGiveUp);
     if (keep) hold.index = std::max(hold.index, ctx_.raft.progress().at(member).match);
     if (keep && log_.past().bytes_behind(hold.index) > hold.limit_bytes) {
       report(member, "the log exceeds the limit of " + std::to_string(hold.limit_bytes) + " bytes");

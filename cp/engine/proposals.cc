@@ -120,8 +120,21 @@ bool Proposals::has_pending_until(std::uint64_t sequence) const {
   return first != writes_.end() && first->first <= sequence;
 }
 
+// Whether the link holds offered writes. The leader answers a Forward through the log.
+bool Proposals::is_in_transit() const {
+  const auto has_entries = [this](MemberId peer) {
+    return ctx_.sender.stream(peer, kLogStream).in_transit();
+  };
+  if (ctx_.raft.is_leader()) return std::ranges::any_of(ctx_.raft.config().voters, has_entries);
+  const MemberId leader = ctx_.raft.leader();
+  return leader && (has_entries(leader) || ctx_.sender.stream(leader, kForwardStream).in_transit());
+}
+
 // The writes that may be offered now.
 std::vector<std::uint64_t> Proposals::take_queue() {
+  // They could only be applied after the write that has timed out. Their clients are probably
+  // retrying it, so sending them would let the link's backlog grow without end.
+  if (timed_out_in_transit_ != 0 && !Mutants::on(Mutant::kRetriesFillLink)) return {};
   const Term term = ctx_.raft.term();
   const auto is_undecided = [term](const Writes::value_type& each) {
     return each.second.offered && each.second.offered < term;
@@ -227,7 +240,7 @@ void Proposals::send_forward(std::uint64_t number, InFlight& sent) {
     }
     message.follows = static_cast<std::uint32_t>(number - first->first);
   }
-  sent.sent_at = ctx_.now.monotonic;
+  sent.timer.restart(ctx_.now.monotonic);
   ctx_.send(ctx_.raft.leader(), std::move(message));
 }
 
@@ -240,7 +253,7 @@ void Proposals::forward(bool separate_deletes) {
   const auto flush = [&] {
     if (sequences.empty()) return;
     InFlight& sent = forwards_[++last_forward_];
-    sent = {std::exchange(sequences, {}), ctx_.raft.term(), 0, bytes, ordered};
+    sent = {std::exchange(sequences, {}), ctx_.raft.term(), bytes, ordered};
     send_forward(last_forward_, sent);
     bytes = 0;
   };
@@ -262,18 +275,28 @@ void Proposals::forward(bool separate_deletes) {
 
 void Proposals::resend(bool all) {
   if (ctx_.raft.is_leader() || !ctx_.raft.leader()) return;
+  if (forwards_.empty()) return;
+  // The leader answers a Forward through the log.
+  const StreamState link = ctx_.sender.stream(ctx_.raft.leader(), kForwardStream)
+                               .with(ctx_.sender.stream(ctx_.raft.leader(), kLogStream));
   bool has_repeated = false;
   for (auto at = forwards_.begin(); at != forwards_.end();) {
     auto& [number, sent] = *at++;
-    // Copies of a large message would congest a slow link, so its timeout doubles.
-    const unsigned doublings_max = Mutants::on(Mutant::kForwardWithoutBackoff) ? 0 : 4;
+    const auto is_pending = [this](std::uint64_t each) { return writes_.contains(each); };
+    if (std::ranges::none_of(sent.sequences, is_pending)) {
+      forwards_.erase(std::prev(at));
+      continue;
+    }
     const Micros timeout = resend_timeout(sent.bytes);
-    const bool is_late = ctx_.since(sent.sent_at) >= timeout << sent.timeouts;
-    if (is_late && timeout > kResendAfter && sent.timeouts < doublings_max) ++sent.timeouts;
+    const bool is_late = sent.timer.has_expired(ctx_.now.monotonic, link, timeout);
+    // A slow leader gains nothing from copies of a large message.
+    if (is_late && timeout > kResendAfter && !Mutants::on(Mutant::kForwardWithoutBackoff)) {
+      sent.timer.back_off();
+    }
     if (!is_late && !all && !(has_repeated && sent.ordered)) continue;
     std::erase_if(sent.sequences, [this](std::uint64_t s) { return !writes_.contains(s); });
     // A write that was offered in another term may be in that term's log.
-    if (sent.sequences.empty() || sent.term != ctx_.raft.term()) {
+    if (sent.term != ctx_.raft.term()) {
       forwards_.erase(std::prev(at));
       continue;
     }
@@ -293,6 +316,7 @@ void Proposals::requeue(Writes::value_type& write) {
 
 void Proposals::on_forward_refused(const ForwardRefused& refused) {
   if (refused.origin != ctx_.actor) return;
+  timed_out_in_transit_ = 0;
   const auto sent = forwards_.extract(refused.number);
   if (!sent) return;
   for (std::uint64_t sequence : sent.mapped().sequences) {
@@ -320,6 +344,7 @@ void Proposals::reject(std::uint64_t sequence, const Refusal& why) {
 
 std::optional<Proposals::Write> Proposals::take_applied(std::uint64_t sequence) {
   ++applied_since_scan_;
+  if (sequence >= timed_out_in_transit_) timed_out_in_transit_ = 0;
   const auto node = writes_.extract(sequence);
   if (!node) return std::nullopt;
   return std::move(node.mapped());
@@ -336,6 +361,7 @@ std::optional<Proposals::Write> Proposals::take_applied(const Config& config) {
 }
 
 void Proposals::on_new_term_applied(Term term) {
+  timed_out_in_transit_ = 0;
   for (auto& each : writes_) {
     const Write& write = each.second;
     if (write.offered && write.offered < term && !write.joint) requeue(each);
@@ -357,6 +383,7 @@ void Proposals::tick() {
   constexpr std::uint64_t kScanTicks = 10;  // also between scans of more than kWriteBurst writes
   constexpr Micros kGrace = 500 * kMillisecond;  // for a lost quorum to return
   extend_deadlines();
+  if (timed_out_in_transit_ != 0 && !is_in_transit()) timed_out_in_transit_ = 0;
   if (ctx_.ticks % kScanTicks == 0) {
     const std::size_t rate = std::exchange(applied_since_scan_, 0) * (kSecond / kTick) / kScanTicks;
     applied_per_second_ = (3 * applied_per_second_ + rate) / 4;
@@ -367,6 +394,9 @@ void Proposals::tick() {
     Write& write = at->second;
     const bool late = write.overdue || ctx_.now.monotonic >= write.deadline;
     if (write.offered && (late || quorum_.lost_for() >= kGrace)) {
+      if (late && !write.overdue && is_in_transit()) {
+        timed_out_in_transit_ = std::max(timed_out_in_transit_, at->first);
+      }
       write.overdue = true;
       const Reason reason = late ? Reason::kTimeout : Reason::kLeaderLost;
       at = write.until_decided ? std::next(at) : finish(at, unknown(*at, reason));
@@ -391,6 +421,7 @@ void Proposals::fail_all(Reason unknown_because, const Refusal& refusal) {
 }
 
 void Proposals::on_installed() {
+  timed_out_in_transit_ = 0;
   for (auto at = writes_.begin(); at != writes_.end();) {
     at = at->second.offered ? finish(at, unknown(*at, Reason::kLeaderLost)) : std::next(at);
   }

@@ -102,11 +102,11 @@ class Proposals {
   struct InFlight {
     std::vector<std::uint64_t> sequences;
     Term term;
-    Micros sent_at = 0;
     std::size_t bytes = 0;
     bool ordered = false;
-    unsigned timeouts = 0;
+    TransferTimer timer = {};
   };
+  bool is_in_transit() const;
   void send_forward(std::uint64_t number, InFlight& sent);
   std::optional<Refusal> encode(Request& request, const Who& who, Write& write);
   bool needs_wall_time(const ForwardInbox& inbox) const;
@@ -123,6 +123,7 @@ class Proposals {
   Reconfiguration& reconfiguration_;
   std::uint64_t last_sequence_ = ctx_.sequence_origin();
   std::uint64_t ordered_until_ = 0;
+  std::uint64_t timed_out_in_transit_ = 0;  // the last such write, until it is decided or lost
   Writes writes_;
   ScriptSender scripts_{ctx_.machine.scripts(),
                         [this](std::uint64_t sequence) { return writes_.contains(sequence); }};

@@ -52,19 +52,20 @@ void SnapshotSender::advance() {
     Transfer& transfer = at++->second;
     if (transfer.term != ctx_.raft.term() || !ctx_.raft.progress().contains(to)) {
       transfers_.erase(to);  // this member no longer leads, or the follower was removed
-    } else if (transfer.window.has_failed() || !read_chunks(transfer)) {
+    } else if (transfer.messages.has_failed() || !read_chunks(transfer)) {
       finish(to, false);
     } else {
-      transfer.window.send();
+      transfer.messages.send();
     }
   }
 }
 
 // Returns false if the view cannot be read.
 bool SnapshotSender::read_chunks(Transfer& transfer) const {
-  SendWindow& window = transfer.window;
+  OrderedTransfer& messages = transfer.messages;
   const StateMachine::Position& position = transfer.walk.position();
-  for (std::size_t read = 0; !transfer.final_read && window.queued_bytes() < window.window();) {
+  for (std::size_t read = 0;
+       !transfer.final_read && messages.queued_bytes() < messages.bytes_wanted();) {
     if (read >= kSnapshotChunkBytes) {
       ctx_.request_turn();
       break;
@@ -75,7 +76,7 @@ bool SnapshotSender::read_chunks(Transfer& transfer) const {
     if (transfer.to_witness) {
       chunk.changes = {StateMachine::nothing_at(position)};
     } else {
-      const Result<bool> more = transfer.walk.next(window.message_bytes(), chunk.changes);
+      const Result<bool> more = transfer.walk.next(messages.message_bytes(), chunk.changes);
       if (!more) return false;
       chunk.final = !*more;
     }
@@ -83,7 +84,7 @@ bool SnapshotSender::read_chunks(Transfer& transfer) const {
     const std::size_t bytes = bytes_of_chunk(chunk);
     read += bytes;
     // The last chunk is repeated until the install is confirmed, in case that reply is lost.
-    window.push(std::move(chunk), bytes, transfer.final_read ? UINT64_MAX : transfer.sequence);
+    messages.push(std::move(chunk), bytes, transfer.final_read ? UINT64_MAX : transfer.sequence);
   }
   return true;
 }
@@ -107,12 +108,13 @@ bool SnapshotSender::on_reply(MemberId from, Term term, const SnapshotReply& rep
   }
   Transfer& transfer = at->second;
   // A follower that has restarted has dropped the staged chunks.
-  const bool restarted = reply.expected == 0 && transfer.any_staged && transfer.window.timed_out();
+  const bool restarted =
+      reply.expected == 0 && transfer.any_staged && transfer.messages.timed_out();
   if (reply.installed || restarted) {
     finish(from, reply.installed);
     return reply.installed;
   }
-  const bool progress = transfer.window.acknowledge(reply.expected);
+  const bool progress = transfer.messages.acknowledge(reply.expected);
   transfer.any_staged = transfer.any_staged || progress;
   return progress;
 }

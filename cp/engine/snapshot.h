@@ -15,7 +15,7 @@
 #include "cp/engine/log_retention.h"
 #include "cp/engine/log_writer.h"
 #include "cp/engine/membership.h"
-#include "cp/engine/send_window.h"
+#include "cp/engine/ordered_transfer.h"
 #include "cp/state/state_walk.h"
 
 namespace capstan::cp {
@@ -46,7 +46,7 @@ class SnapshotSender {
     StateWalk walk;
     bool to_witness;  // it gets the position and no data
     std::uint64_t total_bytes;
-    SendWindow window;
+    OrderedTransfer messages;
     std::uint32_t sequence = 0;
     bool final_read = false;
     bool any_staged = false;
@@ -80,6 +80,7 @@ class SnapshotReceiver {
     return from_ && term_ == ctx_.raft.term() && ctx_.raft.wants_snapshot(last_);
   }
   const std::vector<EntryId>& terms() const { return terms_; }  // see SnapshotChunk
+  Index last() const { return last_.index; }
   std::uint64_t received_bytes() const { return received_bytes_; }
   std::uint64_t total_bytes() const { return total_bytes_; }  // the leader's estimate; 0: none
 

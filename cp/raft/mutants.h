@@ -58,7 +58,6 @@ enum class Mutant {
   kReadBeforeLogMatch = 74,   // a follower serves reads before it has compared its committed log
   kCommitNotRecorded = 75,    // after a crash, committed entries look uncommitted
   kLogNotRetained = 76,       // the log behind a running transfer is released
-  kWindowFixed = 77,          // the window of a transfer does not grow
   kNeededMemberPaced = 78,    // a catch-up is paced although commits wait for it
   kReadyWhileBehind = 79,     // a member reports that it has caught up as soon as it has a leader
   kRestoredMajorityHurries = 80,  // restored disks do not wait for a member that is slow to connect
@@ -104,6 +103,10 @@ enum class Mutant {
   kOtherGroupsEarnNothing = 141,     // ranges get one slice per turn beside a busy keyspace
   kBlockedRangeLosesPlace = 142,     // a range goes to the back of the queue during a long command
   kBlockedRangeLosesCredit = 143,    // ranges earn nothing during a long command
+  kHeartbeatReportsQueued = 144,     // a heartbeat makes the entries that it overtakes look lost
+  kRetryJoinsQueue = 145,            // repeated entries are queued behind their first copies
+  kIdleClusterPaced = 146,           // a catch-up is paced although no client writes
+  kRetriesFillLink = 147,            // new writes are queued behind one that has timed out
 };
 
 struct Mutants {

@@ -9,7 +9,7 @@ namespace capstan::cp {
 namespace {
 
 constexpr std::uint64_t kFarBehind = 100;  // entries: no write waits until they are sent
-constexpr std::size_t kProbeBytesMax = std::size_t{1} << 20;  // every heartbeat repeats a probe
+constexpr std::size_t kProbeBytesMax = std::size_t{16} << 10;  // every heartbeat repeats a probe
 
 }  // namespace
 

@@ -191,7 +191,8 @@ void fields(Io& io, Is<Reply> auto& reply, auto& write_id) {
 
 // ---- Fault injection ----------------------------------------------------------------------------
 
-constexpr Names<8> kLabOps{"drop", "heal", "show", "delay", "loss", "pause", "kill", "disk"};
+constexpr Names<9> kLabOps{"drop",  "heal", "show", "delay",    "loss",
+                           "pause", "kill", "disk", "bandwidth"};
 
 void fields(auto& io, Is<LabDrop> auto& drop) {
   io.field("peer", drop.peer);
@@ -207,6 +208,7 @@ void fields(auto& io, Is<LabFault> auto& fault) {
   if (io.reads_or(fault.delay > 0)) io.field("delay_micros", fault.delay);
   if (io.reads_or(fault.loss_percent > 0)) io.field("loss_percent", fault.loss_percent);
   if (io.reads_or(fault.above_bytes > 0)) io.field("above_bytes", fault.above_bytes);
+  if (io.reads_or(fault.bits_per_second > 0)) io.field("bits_per_second", fault.bits_per_second);
 }
 
 // A client sends only the fields that its op uses. The server accepts all fields with every op.
@@ -215,7 +217,11 @@ void fields(JsonWriter& out, Is<LabCommand> auto& command) {
   out.optional("for_micros", command.for_micros);
   out.field("op", command.kind, kLabOps);
   if (command.kind == kDrop) out.field("drops", command.drops);
-  if (command.kind == kDelay || command.kind == kLoss) out.field("to", command.to);
+  if (command.kind == kDelay || command.kind == kLoss || command.kind == kBandwidth) {
+    out.field("to", command.to);
+  }
+  if (command.kind == kBandwidth) out.field("bits_per_second", command.bits_per_second);
+  out.optional("outlasts_heal", command.outlasts_heal);
   if (command.kind == kDelay || command.kind == kDisk) out.field("delay_micros", command.delay);
   if (command.kind == kLoss) out.field("loss_percent", command.loss_percent);
   if (command.kind == kLoss) out.optional("above_bytes", command.above_bytes);
@@ -230,6 +236,11 @@ void fields(JsonReader& in, Is<LabCommand> auto& command) {
   in.field("loss_percent", command.loss_percent);
   in.field("above_bytes", command.above_bytes);
   if (command.above_bytes < 0) in.fail("above_bytes must not be negative");
+  in.field("bits_per_second", command.bits_per_second);
+  in.field("outlasts_heal", command.outlasts_heal);
+  if (command.outlasts_heal && command.kind != LabCommand::Kind::kBandwidth) {
+    in.fail("outlasts_heal applies only to bandwidth");
+  }
   in.field("to", command.to, kBytes);
   if (command.to.size() > kApMembersMax) in.fail("too many peers");
   const Json* list = in.find("drops");

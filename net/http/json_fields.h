@@ -315,6 +315,16 @@ void fields(auto& io, Is<LifecycleStatus> auto& s) {
   io.optional("remaining_micros", s.remaining);
   io.optional("data_loss", s.data_loss);
 }
+void fields(auto& io, Is<CatchUpStatus> auto& s) {
+  io.field("mode", s.mode, kModes);
+  io.field("keyspace", s.keyspace, kBytes);
+  io.field("behind", s.behind);
+  io.field("received_per_second", s.received_per_second);
+  io.field("written_per_second", s.written_per_second);
+  io.field("bytes_per_second", s.bytes_per_second);
+  io.optional("remaining_micros", s.remaining);
+  io.field("exceeds_link", s.exceeds_link);
+}
 void fields(auto& io, Is<StatusResult> auto& s) {
   io.field("name", s.name);
   io.field("id", s.id, kId);
@@ -375,6 +385,7 @@ void fields(auto& io, Is<StatusResult> auto& s) {
     }
   });
   io.field("lifecycle", s.lifecycle);
+  io.optional("catch_up", s.catch_up);
   io.optional("no_quorum", s.no_quorum);
   io.optional("warnings", s.warnings);
   io.field("errors", s.errors);
@@ -400,6 +411,7 @@ void fields(auto& io, Is<PeerStatus> auto& peer) {
   io.field("witness", peer.witness);
   io.field("lacks", peer.lacks);
   io.field("lacks_keys", peer.lacks_keys);
+  io.optional("zone", peer.zone);
 }
 
 // ---- Keyspaces ----------------------------------------------------------------------------------

@@ -34,11 +34,16 @@ std::int64_t Faults::loss_percent_to(MemberId peer, Micros now, std::size_t fram
   return frame_bytes > fault.above_bytes ? fault.loss_percent : 0;
 }
 
+std::int64_t Faults::bits_per_second_to(MemberId peer, Micros now) const {
+  return find(peer, FaultKind::kBandwidth, now).bits_per_second;
+}
+
 std::vector<PeerFault> Faults::show(Micros now) const {
   std::vector<PeerFault> out;
   for (const auto& [which, fault] : faults_) {
-    const bool acts = fault.kind == FaultKind::kDrop ? fault.in || fault.out
-                                                     : fault.delay > 0 || fault.loss_percent > 0;
+    const bool acts = fault.kind == FaultKind::kDrop
+                          ? fault.in || fault.out
+                          : fault.delay > 0 || fault.loss_percent > 0 || fault.bits_per_second > 0;
     if (now < fault.until && acts) out.push_back(fault);
   }
   return out;

@@ -21,7 +21,10 @@
 
 namespace capstan::net {
 
-enum class FaultKind : std::uint8_t { kDrop, kDelay, kLoss };
+// Below the lower bound, heartbeats alone would fill a link.
+inline constexpr std::int64_t kBandwidthMin = 100'000, kBandwidthMax = 10'000'000'000;  // bit/s
+
+enum class FaultKind : std::uint8_t { kDrop, kDelay, kLoss, kBandwidth };
 
 struct PeerFault {
   MemberId peer;
@@ -32,6 +35,8 @@ struct PeerFault {
   Micros delay = 0;               // kDelay
   std::int64_t loss_percent = 0;  // kLoss
   std::size_t above_bytes = 0;    // kLoss: of larger frames only
+  std::int64_t bits_per_second = 0;  // kBandwidth
+  bool outlasts_heal = false;
 };
 
 // What befalls the frames of one node now. Times are Now::monotonic.
@@ -41,12 +46,15 @@ class Faults {
   void cut(const std::vector<PeerFault>& drops);
   // In place of one of its kind at the same peer. No delay, or no loss: that one is over.
   void set(const PeerFault& fault);
-  void heal() { faults_.clear(); }
+  void heal() {
+    std::erase_if(faults_, [](const auto& each) { return !each.second.outlasts_heal; });
+  }
 
   bool drops_in(MemberId peer, Micros now) const;
   bool drops_out(MemberId peer, Micros now) const;
   Micros delay_to(MemberId peer, Micros now) const;
   std::int64_t loss_percent_to(MemberId peer, Micros now, std::size_t frame_bytes) const;
+  std::int64_t bits_per_second_to(MemberId peer, Micros now) const;  // 0: no limit
   // In force now, by member id.
   std::vector<PeerFault> show(Micros now) const;
 

@@ -4,10 +4,13 @@
 //   2 go            i64 wall-clock time
 //   3 refuse        See net/peer/refusal_codec.cc.
 //   4 ping, 5 pong  u64 sender's time in microseconds,
-//                   echoed by the pong; then i64 wall-clock time, unless the peer runs 0.1.0
+//                   echoed by the pong; then i64 wall-clock time, unless the peer runs 0.1.0.
+//                   A ping may omit the wall-clock time. If both ends support cluster version 5,
+//                   a pong ends with u64 microseconds of delay that its sender may have caused.
 //   6 copy          Rows of u8 sub-database, b key, b value. An empty frame ends the copy.
 //   7 version       u8 newly active cluster version, sent before any frame that needs it
 //   8 lifecycle     A notice (node/lifecycle/lifecycle_formats.cc)
+//   9 fragment      See net/peer/channel.cc.
 //   16 CP, 17 AP    An engine message
 //   18 pub/sub      See net/pubsub/link.cc. It needs cluster version 3.
 //
@@ -53,6 +56,8 @@ std::string_view to_text(FrameKind kind) {
       return "version";
     case FrameKind::kLifecycle:
       return "lifecycle";
+    case FrameKind::kFragment:
+      return "fragment";
     case FrameKind::kPubSub:
       return "pubsub";
     case FrameKind::kCp:

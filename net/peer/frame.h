@@ -31,9 +31,10 @@ enum class FrameKind : std::uint8_t {
   kRefuse = 3,  // why not, as a sentence
   kPing = 4,
   kPong = 5,
-  kCopy = 6,     // rows of a base, for who asked for a copy; empty: that was all
-  kVersion = 7,  // the sender has activated a newer cluster version
+  kCopy = 6,       // rows of a base, for who asked for a copy; empty: that was all
+  kVersion = 7,    // the sender has activated a newer cluster version
   kLifecycle = 8,  // opaque here; release 0.2.0 ignores it
+  kFragment = 9,   // net/peer/channel.h; only to a peer that supports cluster version 5
   // the engines', opaque here
   kCp = 16,
   kAp = 17,

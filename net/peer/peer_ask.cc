@@ -5,6 +5,7 @@
 
 #include "net/io/uv_loop.h"
 #include "net/io/uv_timer.h"
+#include "net/peer/copy_receiver.h"
 #include "net/peer/peer_link.h"
 
 namespace capstan::net {
@@ -31,7 +32,7 @@ struct PeerAsk::State final : LinkUser {
     hello.token_hash = who.token_hash;
     hello.name = std::move(own_name);
     hello.asks = true;
-    hello.copies = rows != nullptr;
+    hello.copies = hello.resumes_copies = rows != nullptr;
     hello.self = who.self;
     for (const PeerAddress& member : who.members) {
       hello.members.push_back({member.name, to_text(member.peer())});
@@ -44,6 +45,7 @@ struct PeerAsk::State final : LinkUser {
     if (over) return;
     if (now >= until) {
       return give_up(giver != nullptr  ? "the transfer stalled"
+                     : copy            ? interruption
                      : refusal.empty() ? "no member responded"
                                        : refusal);
     }
@@ -62,6 +64,8 @@ struct PeerAsk::State final : LinkUser {
       if (link->stage != Link::Stage::kOver && expired) link->end(false);
     }
     std::erase_if(links, [](const auto& link) { return link->done(); });
+    // A second request for a copy would displace the first.
+    if (rows && !links.empty()) return ticker.start(kAskEvery, [this] { ask(); });
     for (const ListenAddress& at : addresses) {
       auto link = std::make_unique<Link>(*this, Link::Stage::kDialled, MemberId{}, now);
       link->dial(loop, at.host, at.port, options.tls_for(at));
@@ -76,25 +80,46 @@ struct PeerAsk::State final : LinkUser {
   }
 
   // The others are not needed any more.
-  void take_copy_of(Link& link, WhoIsThere theirs) {
+  void take_copy_of(Link& link, WhoIsThere theirs, std::uint64_t id) {
+    if (copy && copy->id() != id) return give_up(interruption);
+    if (!copy) {
+      copy.emplace(id, [this](FrameKind kind, std::string payload) {
+        giver->send(kind, who.cluster, std::move(payload));
+      });
+      until = loop.now().monotonic + patience;
+    }
+    copy->on_new_connection();
     who = std::move(theirs);
     giver = &link;
     link.now_up();
-    until = loop.now().monotonic + patience;
     for (const std::unique_ptr<Link>& other : links) {
       if (other.get() != giver && other->stage != Link::Stage::kOver) other->end(false);
     }
   }
-  void take_rows(Link& link, const Frame& frame) {
-    if (frame.kind != FrameKind::kCopy) return;
-    until = loop.now().monotonic + patience;
-    if (!frame.payload.empty()) {
-      if (const Status taken = rows(frame.payload); !taken) give_up(taken.error().context);
+  void take_rows(Link& link, CopyReceiver& receiver, const Frame& frame) {
+    const Micros now = Loop::clock().monotonic;
+    until = now + patience;
+    const auto read = receiver.on_frame(frame, now - busy_until <= busy_for ? busy_for : 0);
+    if (!read) return give_up(read.error().context);
+    const std::optional<std::string>& piece = *read;
+    if (!piece) return;
+    if (!piece->empty()) {
+      if (const Status taken = rows(*piece); !taken) give_up(taken.error().context);
+      const Micros end = Loop::clock().monotonic;
+      if (end - now > busy_for || now - busy_until > busy_for) {
+        busy_for = end - now;
+        busy_until = end;
+      }
+      until = end + patience;
       return;
     }
     over = true;
     link.end(false);
     done(std::move(who));
+  }
+
+  void link_progress(Link& link) override {
+    if (&link == giver) until = loop.now().monotonic + patience;
   }
 
   void link_connected(Link& link) override {
@@ -103,7 +128,7 @@ struct PeerAsk::State final : LinkUser {
 
   void link_frame(Link& link, const Frame& frame, std::size_t) override {
     if (over) return;
-    if (&link == giver) return take_rows(link, frame);
+    if (&link == giver && copy) return take_rows(link, *copy, frame);
     if (frame.kind == FrameKind::kRefuse) {
       refusal = printable(frame.payload, 1000);
       return link.end(false);
@@ -117,8 +142,9 @@ struct PeerAsk::State final : LinkUser {
       refusal = theirs->name + " runs a version that does not support joining";
       return;
     }
-    WhoIsThere answer{theirs->cluster, std::move(theirs->known), theirs->mode, theirs->name};
-    if (rows) return take_copy_of(link, std::move(answer));
+    WhoIsThere answer{theirs->cluster, std::move(theirs->known), theirs->mode, theirs->name,
+                      theirs->zone};
+    if (rows) return take_copy_of(link, std::move(answer), theirs->copy_id);
     link.end(false);
     over = true;
     done(std::move(answer));
@@ -127,7 +153,12 @@ struct PeerAsk::State final : LinkUser {
   void link_ended(Link& link, CloseReason, const std::string& text) override {
     if (refusal.empty()) refusal = text;
     link.end(false);
-    if (&link == giver && !over) give_up("the state transfer was interrupted: " + text);
+    if (&link != giver || !copy || over) return;
+    giver = nullptr;
+    interruption = "the state transfer was interrupted: " + text;
+    if (copy->id() == 0) return give_up(interruption);
+    hello.copy_id = copy->id();
+    hello.copy_parts = copy->parts();
   }
   void link_plaintext(Link& link, ByteView) override {
     refusal = link.remote() +
@@ -143,6 +174,7 @@ struct PeerAsk::State final : LinkUser {
     refusal =
         link.remote() + " did not respond with the Capstan peer protocol (" + error.context + ")";
     link.end(false);
+    if (&link == giver && !over) give_up(refusal);
   }
 
   Loop& loop;
@@ -154,6 +186,9 @@ struct PeerAsk::State final : LinkUser {
   Micros patience, until, connect_within = 0;
   WhoIsThere who;         // as the giver says
   Link* giver = nullptr;  // of the copy
+  std::optional<CopyReceiver> copy;
+  std::string interruption;             // of the copy's last connection
+  Micros busy_for = 0, busy_until = 0;  // the longest recent call of `rows`
   std::vector<std::unique_ptr<Link>> links;
   std::string refusal;
   bool over = false, once = false;

@@ -21,6 +21,7 @@ struct WhoIsThere {
   std::vector<KnownMember> members;
   Mode founded_in = Mode::kCp;
   std::string responder = {};
+  std::string zone = {};  // of the responder
 };
 
 class PeerAsk {
@@ -33,7 +34,7 @@ class PeerAsk {
   //
   // With `rows` it asks for a copy as well, and is done when all of it is here. `rows` gets it
   // piece by piece, and may say that it cannot go on. It is over, too, where nothing comes for
-  // `patience`.
+  // `patience`. Until then, it resumes the copy after a lost connection.
   using Rows = std::function<Status(ByteView piece)>;
   PeerAsk(Loop& loop, const PeerOptions& options, std::string name, std::vector<ListenAddress> at,
           Micros patience, Done done, Rows rows = nullptr);

@@ -14,9 +14,6 @@ namespace capstan::net {
 namespace {
 
 constexpr Micros kMismatchEvery = 5 * kSecond;
-constexpr Micros kCopyPatience = 30 * kSecond;  // between two pieces, or for its end
-constexpr std::size_t kCopiesMax = 16;
-constexpr int kPiecesATick = 2;
 constexpr std::size_t kSaidMax = 64;  // names whose mismatch is remembered
 constexpr std::string_view kSameTls =
     ": set --peer-cert-file and --peer-key-file on all nodes or on none";
@@ -170,43 +167,13 @@ void PeerTransport::State::tell_who_we_are(Link& link, const Hello& theirs) {
     ours.known.push_back(
         {member.id, member.name, hello_address(member, member.host), member.witness});
   }
+  ours.zone = options.zone;
+  if (theirs.copies) {
+    const auto open = [&] { return find(theirs.self) ? events.on_copy_asked() : nullptr; };
+    return copies.serve(take(link), theirs, std::move(ours), open, loop.now());
+  }
   link.send(FrameKind::kHello, options.cluster, encode_hello(ours));
-  if (theirs.copies) return give_copy(link);
   drop(link, true);
-}
-
-void PeerTransport::State::give_copy(Link& link) {
-  if (given.size() >= kCopiesMax) {
-    const auto sent = std::ranges::find_if(
-        given, [](const Given& each) { return !each.rows && each.link->queued_bytes() == 0; });
-    if (sent == given.end()) return drop(link);
-    drop(*sent->link);
-  }
-  link.stage = Link::Stage::kGives;
-  std::unique_ptr<BackupStream> rows;  // for members alone
-  if (find(link.peer) != nullptr) rows = events.on_copy_asked();
-  if (!rows) link.send(FrameKind::kCopy, options.cluster, {});
-  given.push_back({take(link), std::move(rows), now()});
-}
-
-// As fast as it is taken, but others wait for this thread, too. Who has all closes the connection.
-void PeerTransport::State::give_some() {
-  std::vector<Link*> over_now;
-  for (Given& each : given) {
-    bool failed = now() - each.went_on > kCopyPatience;
-    for (int i = 0; i < kPiecesATick && each.rows; ++i) {
-      if (each.link->queued_bytes() > options.queue_bytes_max) break;
-      auto piece = each.rows->next();
-      if (!piece) break;  // not yet
-      each.went_on = now();
-      failed = failed || !*piece;
-      const bool last = !*piece || (*piece)->last;
-      if (*piece) each.link->send(FrameKind::kCopy, options.cluster, std::move((*piece)->bytes));
-      if (last) each.rows.reset();
-    }
-    if (failed) over_now.push_back(each.link.get());
-  }
-  for (Link* link : over_now) drop(*link);
 }
 
 // They dialled us, and this is who they are.
@@ -334,6 +301,7 @@ void PeerTransport::State::adopt(Peer& peer, std::unique_ptr<Link> link) {
   link->least_round_trip = std::min(now() - link->opened, kHandshakeMin);
   peer.seen.dial = {};
   peer.link = std::move(link);
+  open_channel(peer);
   peer.seen.connected = true;
   peer.seen.node = peer.link->greeting.disk;
   peer.seen.last_heard = peer.silent_since = now();

@@ -4,15 +4,17 @@
 //           u64 token hash, u64 sender's member ID, u64 dialled member ID (0 in a reply),
 //           u64 node ID, b name, sorted initial members: list(b name, b address),
 //           list(b client URL), u8 flags (1 existing cluster, 2 request members,
-//           4 also request an AP backend copy, 8 send refusals in the typed form),
+//           4 also request an AP backend copy, 8 send refusals in the typed form,
+//           16 the sender can resume a copy),
 //           b sender's address, requested members: list(u64 ID,
 //           b name, b address), b initial witness name (or empty), u64 current witness ID (or 0),
 //           u8 supported cluster version, u8 active cluster version, i64 wall-clock time,
-//           b sender's peer URLs, b lifecycle greeting
+//           b sender's peer URLs, b lifecycle greeting, b zone, v copy ID (or 0),
+//           v received parts of that copy
 //
 // New hello fields are only appended. An older hello may end before the flags, the witness, the
-// versions, the URLs or the greeting. A member's address, here and in stored membership, is
-// `HOST:PORT`. Cluster version 2 also allows a sorted, comma-separated list of URLs
+// versions, the URLs, the greeting or the zone. A member's address, here and in stored membership,
+// is `HOST:PORT`. Cluster version 2 also allows a sorted, comma-separated list of URLs
 // (`core/util/url.h`).
 #include "net/peer/peer_hello.h"
 
@@ -47,8 +49,9 @@ std::string encode_hello(const Hello& hello) {
   }
   put_varint(out, hello.client_urls.size());
   for (const std::string& url : hello.client_urls) put_bytes(out, url);
-  put_u8(out, static_cast<std::uint8_t>(hello.formed | hello.asks << 1 | hello.copies << 2 |
-                                        hello.reads_typed_refusals << 3));
+  put_u8(out,
+         static_cast<std::uint8_t>(hello.formed | hello.asks << 1 | hello.copies << 2 |
+                                   hello.reads_typed_refusals << 3 | hello.resumes_copies << 4));
   put_bytes(out, hello.address);
   put_varint(out, hello.known.size());
   for (const KnownMember& member : hello.known) {
@@ -64,6 +67,9 @@ std::string encode_hello(const Hello& hello) {
   put_u64(out, static_cast<std::uint64_t>(hello.wall));
   put_bytes(out, hello.urls);
   put_bytes(out, hello.lifecycle);
+  put_bytes(out, hello.zone);
+  put_varint(out, hello.copy_id);
+  put_varint(out, hello.copy_parts);
   return out;
 }
 
@@ -92,6 +98,7 @@ Result<Hello> decode_hello(ByteView payload) {
     hello.asks = (flags & 2) != 0;
     hello.copies = (flags & 4) != 0;
     hello.reads_typed_refusals = (flags & 8) != 0;
+    hello.resumes_copies = (flags & 16) != 0;
     hello.address = printable(in.bytes(), kPeerAddressMax);
     for (std::uint64_t left = in.varint(); left > 0 && in.plausible(left, 10); --left) {
       hello.known.push_back(
@@ -110,6 +117,11 @@ Result<Hello> decode_hello(ByteView payload) {
   }
   if (in.ok() && !in.done()) hello.urls = printable(in.bytes(), 2 * kPeerAddressMax);
   if (in.ok() && !in.done()) hello.lifecycle = in.bytes();  // version 0.2.0 ends before it
+  if (in.ok() && !in.done()) {                              // version 0.4.0 ends here
+    hello.zone = printable(in.bytes());
+    hello.copy_id = in.varint();
+    hello.copy_parts = in.varint();
+  }
   // What a later format adds behind is not for us.
   if (!in.ok()) return fail(ErrorCode::kMalformed, "malformed handshake");
   return hello;

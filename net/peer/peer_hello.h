@@ -64,6 +64,10 @@ struct Hello {
   std::string urls = {};  // all peer URLs of the sender, with their schemes; empty from 0.1.0
   std::string lifecycle = {};  // PeerGreeting::lifecycle; empty before 0.3.0
   bool reads_typed_refusals = false;  // net/peer/refusal_codec.h; false before 0.4.0
+  bool resumes_copies = false;        // net/peer/copy_server.h; false before 0.5.0
+  std::string zone = {};
+  std::uint64_t copy_id = 0;          // the snapshot that follows, or that the sender resumes
+  std::uint64_t copy_parts = 0;       // that the sender has of it
   bool default_has_switched = false;  // not sent; an asking node may then have either mode
   Epoch default_ap_epoch = {};        // not sent
 };

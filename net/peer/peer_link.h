@@ -2,6 +2,7 @@
 // nothing of peers, faults or policy; net/peer/peer_transport.cc decides, this carries.
 #pragma once
 
+#include <deque>
 #include <memory>
 #include <optional>
 #include <string>
@@ -12,6 +13,7 @@
 #include "core/util/time.h"
 #include "core/util/types.h"
 #include "net/io/uv_tcp.h"
+#include "net/peer/channel.h"
 #include "net/peer/frame.h"
 #include "net/peer/peer_hello.h"
 
@@ -46,7 +48,7 @@ class Link : public StreamEvents {
     kAccepted,  // theirs: hello awaited
     kGreeted,   // theirs: hellos exchanged, go awaited
     kUp,        // a link
-    kGives,     // theirs: a copy goes out, and nothing that comes counts
+    kGives,     // theirs: a snapshot goes out (net/peer/copy_server.h)
     kOver,      // ended or given up; the object waits to be swept
   };
 
@@ -112,6 +114,9 @@ class Link : public StreamEvents {
   ClusterVersion announced = ClusterVersion::k1;            // to the peer, since the link came up
   bool exchanges_clocks = false;                            // pings and pongs carry the wall clock
   std::optional<ClockOffsets::Estimate> clock_offset = {};  // the last measurement
+  std::optional<Channel> channel = {};                      // from the stage kUp or kGives
+  std::deque<std::uint64_t> timed_pings = {};  // the unanswered pings that are not the channel's
+  bool lost_fragment = false;                  // to an injected cut, so the link must close
 
   void now_up() {
     stage = Stage::kUp;

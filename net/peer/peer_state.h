@@ -18,6 +18,7 @@
 #include "net/io/uv_tcp.h"
 #include "net/io/uv_timer.h"
 #include "net/peer/address_probe.h"
+#include "net/peer/copy_server.h"
 #include "net/peer/peer_certificates.h"
 #include "net/peer/peer_hello.h"
 #include "net/peer/peer_link.h"
@@ -42,16 +43,15 @@ struct PeerTransport::State final : LinkUser {
     std::string localhost_error = {};  // of TLS at that name, while 127.0.0.1 is being tried
     bool ours_to_dial = false;     // else we knock
     std::unique_ptr<Link> link;
-    // Frames that the lab's delay keeps from the link, oldest first.
+    // Frames that the lab's delay or bandwidth limit keeps from the link, oldest first.
     struct Held {
-      Micros since;
+      Micros since;  // the end of its transmission under that limit
       FrameKind kind;
       std::string payload;
     };
     std::deque<Held> held;
     std::size_t held_bytes = 0;
-    // The size of the last oversized frame, and of the frames that were queued after it.
-    std::size_t oversized_bytes = 0, later_bytes = 0;
+    CongestionWindow window;                      // of the last link
     std::vector<std::unique_ptr<Link>> attempts;  // outgoing, oldest first
     void set_mismatch(std::string why, Micros now) {
       seen.mismatch = std::move(why);
@@ -101,8 +101,6 @@ struct PeerTransport::State final : LinkUser {
   bool admit_certificate(Link& link);
   bool answer_http(Link& link, ByteView first);
   void tell_who_we_are(Link& link, const Hello& theirs);
-  void give_copy(Link& link);
-  void give_some();
   void greeted_by_dialler(Link& link, const Hello& theirs);
   void greeted_by_acceptor(Link& link, Peer& peer, const Hello& theirs);
   static void heard_of(Peer& peer, Link& link, const Hello& theirs);
@@ -125,7 +123,12 @@ struct PeerTransport::State final : LinkUser {
   void hello_frame(Link& link, const Frame& frame, std::size_t bytes);
   void frame_of_link(Peer& peer, const Frame& frame);
   void version_frame(Link& link, const Frame& frame);
+  void open_channel(Peer& peer);
+  void fragment_frame(Peer& peer, ByteView payload);
+  void send_ping(Peer& peer);
   void answer_ping(Peer& peer, ByteView payload);
+  void take_pong(Peer& peer, ByteView payload);
+  bool loses(Peer& peer, std::size_t payload_bytes);
   void send_own(Peer& peer, Link& link, FrameKind kind, std::string payload);
   void transmit(Peer& peer, Link& link, FrameKind kind, std::string payload);
   void send_held();
@@ -136,6 +139,14 @@ struct PeerTransport::State final : LinkUser {
   // Time
   void tick();
   void tick_peer(Peer& peer);
+  // The part of a round trip that this process may have caused, by a long turn or an injected
+  // delay.
+  Micros own_delay(const Peer& peer) const {
+    return turn_delay() + faults.delay_to(peer.address.id, now());
+  }
+  Micros turn_delay() const {
+    return std::max({tick_delay, Loop::clock().monotonic - last_tick - kTick, Micros{0}});
+  }
   void spoke(Peer& peer, Micros& before);
   bool rests(const Peer& peer) const {
     return options.mode == Mode::kAp && now() >= peer.rests_from;
@@ -168,12 +179,10 @@ struct PeerTransport::State final : LinkUser {
   std::map<MemberId, Peer> peers;
   std::vector<PeerAddress> members;             // as of now
   std::vector<std::unique_ptr<Link>> greeting;  // accepted, oldest first
-  struct Given {
-    std::unique_ptr<Link> link;
-    std::unique_ptr<BackupStream> rows;  // null: all are sent
-    Micros went_on = 0;
-  };
-  std::vector<Given> given;                 // copies under way
+  CopyServer copies{options.cluster, options.queue_bytes_max, [this](std::unique_ptr<Link> link) {
+                      if (link->stage != Link::Stage::kOver) link->end(false);
+                      over.push_back(std::move(link));
+                    }};
   std::vector<std::unique_ptr<Link>> over;  // to be swept
   std::vector<std::unique_ptr<TcpListener>> listeners;
   std::map<std::string, Micros> said;  // when the last mismatch of a name was said
@@ -181,6 +190,8 @@ struct PeerTransport::State final : LinkUser {
   Faults faults;
   Rng chance;  // which frames are lost
   Micros last_tick = 0;
+  Micros tick_delay = 0;  // by which the last tick was late
+  std::uint64_t inbound_bytes = 0;
   Micros wall_origin = 0;  // the wall clock minus the monotonic clock, at the last tick
   std::unique_ptr<AddressProbe> probe;
   OwnAddress own_address;

@@ -20,7 +20,15 @@ constexpr Micros kGuestSilence = 5 * kSecond;  // then it is forgotten
 constexpr Micros kMeasureFactor = 20;          // x heartbeat interval: the round trip is measured
 constexpr Micros kClockSampleIntervalMax = ClockOffsets::kSampleLifetime / 2;
 constexpr std::uint64_t kRoundTripSamples = 3;
-constexpr std::size_t kOversizedAbove = kPeerQueueBytesMax / 2;  // bytes of a frame
+constexpr Micros kFullLinkSilence = 4;  // x E
+
+// A fragment counts under the kind of its message, and that message counts as one frame.
+std::pair<std::size_t, bool> counted_as(FrameKind kind, ByteView payload) {
+  const auto [own, is_frame] =
+      kind == FrameKind::kFragment ? Channel::describe_fragment(payload) : std::pair(kind, true);
+  const auto index = static_cast<std::size_t>(own);
+  return {index < kFrameKinds ? index : 0, is_frame};
+}
 
 std::string millis(Micros time) { return std::to_string(time / kMillisecond) + " ms"; }
 
@@ -66,11 +74,7 @@ PeerTransport::State::Peer* PeerTransport::State::admit_guest(const Hello& hello
 
 void PeerTransport::State::part(Peer& peer) {
   while (!peer.attempts.empty()) drop(*peer.attempts.back());
-  const auto copied_to = [&] {
-    return std::ranges::find_if(
-        given, [&](const Given& each) { return each.link->peer == peer.address.id; });
-  };
-  for (auto at = copied_to(); at != given.end(); at = copied_to()) drop(*at->link);
+  copies.abandon(peer.address.id);
   std::erase_if(greeting, [&](std::unique_ptr<Link>& link) {
     if (link->peer != peer.address.id) return false;
     link->end(true);
@@ -124,7 +128,9 @@ void PeerTransport::activate(ClusterVersion version) { state_->options.versions.
 
 void PeerTransport::State::link_frame(Link& link, const Frame& frame, std::size_t bytes) {
   if (link.stage == Link::Stage::kAccepted) return hello_frame(link, frame, bytes);
-  if (link.stage == Link::Stage::kGives) return;
+  if (link.stage == Link::Stage::kGives) {
+    return copies.on_frame(link, frame, Loop::clock().monotonic, turn_delay());
+  }
   Peer* peer = find(link.peer);
   CAPSTAN_ASSERT(peer != nullptr);
   // The peer announces a version only once, so injected faults must not drop this frame.
@@ -134,11 +140,13 @@ void PeerTransport::State::link_frame(Link& link, const Frame& frame, std::size_
   }
   if (deaf_to(link.peer)) {
     ++peer->counts.dropped_by_fault_in;
+    link.lost_fragment = link.lost_fragment || frame.kind == FrameKind::kFragment;
     return;
   }
-  const auto kind = static_cast<std::size_t>(frame.kind);
-  KindCounts& counts = peer->counts.kinds[kind < kFrameKinds ? kind : 0];
-  ++counts.frames_in;
+  const auto [kind, is_frame] = counted_as(frame.kind, frame.payload);
+  KindCounts& counts = peer->counts.kinds[kind];
+  counts.frames_in += is_frame ? 1 : 0;
+  if (kind >= static_cast<std::size_t>(FrameKind::kCp)) inbound_bytes += bytes;
   counts.bytes_in += bytes;
   link.heard_at = peer->seen.last_heard = peer->silent_since = now();
 
@@ -209,6 +217,37 @@ void PeerTransport::State::version_frame(Link& link, const Frame& frame) {
   events.on_versions(link.peer, link.versions);
 }
 
+void PeerTransport::State::open_channel(Peer& peer) {
+  Link& link = *peer.link;
+  const bool fragments =
+      std::min(options.versions.supported, link.versions.supported) >= ClusterVersion::k5;
+  const auto emit = [this, &peer, &link](FrameKind kind, std::string payload) {
+    send_own(peer, link, kind, std::move(payload));
+  };
+  link.channel.emplace(Channel::Options{fragments, options.queue_bytes_max}, emit, peer.window);
+}
+
+void PeerTransport::State::fragment_frame(Peer& peer, ByteView payload) {
+  Link& link = *peer.link;
+  if (link.lost_fragment) return;
+  const Result<std::optional<Channel::Message>> message = link.channel->on_fragment(payload);
+  if (!message) return link_bad(link, message.error());
+  if (!*message || (*message)->kind < FrameKind::kCp) return;
+  frame_of_link(peer, {(*message)->kind, options.cluster, (*message)->payload});
+}
+
+void PeerTransport::State::send_ping(Peer& peer) {
+  constexpr std::size_t kTimedPingsMax = 64;
+  Link& link = *peer.link;
+  const Now clock = Loop::clock();
+  if (link.timed_pings.size() == kTimedPingsMax) link.timed_pings.pop_front();
+  link.timed_pings.push_back(link.channel->stamp_ping(clock.monotonic));
+  std::string ping;
+  put_u64(ping, link.timed_pings.back());
+  if (link.exchanges_clocks) put_u64(ping, static_cast<std::uint64_t>(clock.wall));
+  if (!loses(peer, ping.size())) send_own(peer, link, FrameKind::kPing, std::move(ping));
+}
+
 void PeerTransport::State::answer_ping(Peer& peer, ByteView payload) {
   Link& link = *peer.link;
   Reader in(payload);
@@ -224,31 +263,48 @@ void PeerTransport::State::answer_ping(Peer& peer, ByteView payload) {
       peer.next_ping = std::min(peer.next_ping, now() + options.heartbeat_interval);
     }
   }
-  send_own(peer, link, FrameKind::kPong, std::move(pong));
+  if (link.channel->has_fragments()) put_u64(pong, static_cast<std::uint64_t>(own_delay(peer)));
+  if (!loses(peer, pong.size())) send_own(peer, link, FrameKind::kPong, std::move(pong));
+}
+
+void PeerTransport::State::take_pong(Peer& peer, ByteView payload) {
+  Link& link = *peer.link;
+  Reader in(payload);
+  const Now clock = Loop::clock();
+  const std::uint64_t stamp = in.u64();
+  const Micros wall = link.exchanges_clocks ? static_cast<Micros>(in.u64()) : 0;
+  const std::uint64_t their_delay = link.channel->has_fragments() ? in.u64() : 0;
+  if (!in.done()) return;
+  link.channel->on_pong(
+      stamp, clock.monotonic,
+      own_delay(peer) + static_cast<Micros>(std::min<std::uint64_t>(their_delay, 60 * kSecond)),
+      wall > 0 && wall < INT64_MAX / 2 ? std::optional(wall) : std::nullopt);
+
+  // The channel's own pings are far too frequent for the statistics.
+  const auto timed = std::ranges::find(link.timed_pings, stamp);
+  const auto asked = static_cast<Micros>(stamp);
+  if (timed == link.timed_pings.end() || asked > clock.monotonic) return;
+  link.timed_pings.erase(link.timed_pings.begin(), timed + 1);
+  if (const auto offset = measured_clock_offset(wall, asked, clock)) {
+    link.clock_offset = offset;
+    events.on_clock_offset(peer.address.id, *offset);
+  }
+  const Micros took = clock.monotonic - asked;
+  peer.counts.round_trip_micros.record(static_cast<std::uint64_t>(took));
+  link.least_round_trip = std::min(link.least_round_trip, took);
+  ++link.pongs;
+  Micros& smooth = peer.seen.round_trip;
+  smooth = smooth < 0 ? took : smooth + (took - smooth) / 8;
 }
 
 void PeerTransport::State::frame_of_link(Peer& peer, const Frame& frame) {
   switch (frame.kind) {
     case FrameKind::kPing:
       return answer_ping(peer, frame.payload);
-    case FrameKind::kPong: {
-      Reader in(frame.payload);
-      const Now clock = Loop::clock();
-      const auto asked = static_cast<Micros>(in.u64());
-      const Micros wall = peer.link->exchanges_clocks ? static_cast<Micros>(in.u64()) : 0;
-      if (!in.done() || asked < 0 || asked > clock.monotonic) return;
-      if (const auto offset = measured_clock_offset(wall, asked, clock)) {
-        peer.link->clock_offset = offset;
-        events.on_clock_offset(peer.address.id, *offset);
-      }
-      const Micros took = clock.monotonic - asked;
-      peer.counts.round_trip_micros.record(static_cast<std::uint64_t>(took));
-      peer.link->least_round_trip = std::min(peer.link->least_round_trip, took);
-      ++peer.link->pongs;
-      Micros& smooth = peer.seen.round_trip;
-      smooth = smooth < 0 ? took : smooth + (took - smooth) / 8;
-      return;
-    }
+    case FrameKind::kPong:
+      return take_pong(peer, frame.payload);
+    case FrameKind::kFragment:
+      return fragment_frame(peer, frame.payload);
     case FrameKind::kLifecycle:
     case FrameKind::kPubSub:
       return events.on_frame(peer.address.id, frame.kind, frame.payload);
@@ -261,36 +317,42 @@ void PeerTransport::State::frame_of_link(Peer& peer, const Frame& frame) {
   }
 }
 
+// Injected loss applies to whole messages, so it leaves the fragments of a stream intact.
+bool PeerTransport::State::loses(Peer& peer, std::size_t payload_bytes) {
+  const std::int64_t percent =
+      faults.loss_percent_to(peer.address.id, now(), frame_bytes(payload_bytes));
+  if (percent == 0 || chance.between(1, 100) > percent) return false;
+  peer.last_sent = now();
+  ++peer.counts.dropped_by_fault_out;
+  return true;
+}
+
 void PeerTransport::State::send_own(Peer& peer, Link& link, FrameKind kind, std::string payload) {
   peer.last_sent = now();
-  const bool stands = link.stage == Link::Stage::kUp;
-  const std::int64_t loss_percent =
-      stands ? faults.loss_percent_to(peer.address.id, now(), frame_bytes(payload.size())) : 0;
-  if (loss_percent > 0 && chance.between(1, 100) <= loss_percent) {
-    ++peer.counts.dropped_by_fault_out;
-    return;
-  }
-  if (const std::size_t bytes = frame_bytes(payload.size()); bytes > kOversizedAbove) {
-    peer.oversized_bytes = bytes;
-    peer.later_bytes = 0;
-  } else {
-    peer.later_bytes += bytes;
-  }
+  const std::int64_t limit = faults.bits_per_second_to(peer.address.id, now());
   // What is held goes first, however short the delay has become.
-  if (stands && (!peer.held.empty() || faults.delay_to(peer.address.id, now()) > 0)) {
-    peer.held_bytes += frame_bytes(payload.size());
-    peer.held.push_back({now(), kind, std::move(payload)});
-    if (!releaser.armed()) releaser.every(kMillisecond, [this] { send_held(); });
-    return;
+  if (link.stage != Link::Stage::kUp ||
+      (peer.held.empty() && limit == 0 && faults.delay_to(peer.address.id, now()) == 0)) {
+    return transmit(peer, link, kind, std::move(payload));
   }
-  transmit(peer, link, kind, std::move(payload));
+  const std::size_t bytes = frame_bytes(payload.size());
+  Micros since = now();
+  if (limit > 0) {
+    if (!peer.held.empty()) since = std::max(since, peer.held.back().since);
+    since += static_cast<Micros>(8 * bytes) * kSecond / limit;
+  }
+  peer.held_bytes += bytes;
+  peer.held.push_back({since, kind, std::move(payload)});
+  if (!releaser.armed()) releaser.every(kMillisecond, [this] { send_held(); });
 }
 
 void PeerTransport::State::send_held() {
   bool any = false;
   for (auto& [id, peer] : peers) {
     const Micros delay = faults.delay_to(id, now());
-    while (!peer.held.empty() && now() - peer.held.front().since >= delay) {
+    const bool is_limited = faults.bits_per_second_to(id, now()) > 0;
+    while (!peer.held.empty() &&
+           (now() - peer.held.front().since >= delay || (delay == 0 && !is_limited))) {
       Peer::Held frame = std::move(peer.held.front());
       peer.held.pop_front();
       peer.held_bytes -= frame_bytes(frame.payload.size());
@@ -304,15 +366,18 @@ void PeerTransport::State::send_held() {
 void PeerTransport::State::transmit(Peer& peer, Link& link, FrameKind kind, std::string payload) {
   if (mute_to(peer.address.id)) {
     ++peer.counts.dropped_by_fault_out;
+    link.lost_fragment = link.lost_fragment || kind == FrameKind::kFragment;
     return;
   }
+  if (link.lost_fragment && kind == FrameKind::kFragment) return;
   if (link.stage == Link::Stage::kUp && link.announced < options.versions.active) {
     if (!compatible(options.versions, link.versions)) return;  // the next tick closes the link
     link.announced = options.versions.active;
     link.send(FrameKind::kVersion, options.cluster, {static_cast<char>(link.announced)});
   }
-  KindCounts& counts = peer.counts.kinds[static_cast<std::size_t>(kind)];
-  ++counts.frames_out;
+  const auto [index, is_frame] = counted_as(kind, payload);
+  KindCounts& counts = peer.counts.kinds[index];
+  counts.frames_out += is_frame ? 1 : 0;
   counts.bytes_out += link.send(kind, options.cluster, std::move(payload));
 }
 
@@ -361,6 +426,8 @@ void PeerTransport::State::link_bad(Link& link, const Error& error) {
 // The link is gone. The next attempt starts at once, unless one has just been made.
 void PeerTransport::State::lose(Peer& peer, const std::string& why) {
   if (peer.link->stage != Link::Stage::kOver) peer.link->reset();
+  peer.window = peer.link->channel->window();
+  peer.link->channel.reset();
   over.push_back(std::move(peer.link));
   peer.held.clear();
   peer.held_bytes = 0;
@@ -389,11 +456,7 @@ std::unique_ptr<Link> PeerTransport::State::take(Link& link) {
   };
   std::unique_ptr<Link> out = from(greeting);
   if (Peer* peer = find(link.peer); !out && peer != nullptr) out = from(peer->attempts);
-  std::erase_if(given, [&](Given& each) {
-    if (each.link.get() != &link) return false;
-    out = std::move(each.link);
-    return true;
-  });
+  if (!out) out = copies.release(link);
   CAPSTAN_ASSERT(out != nullptr);
   return out;
 }
@@ -404,6 +467,7 @@ void PeerTransport::State::tick() {
   // If we slept, the peers' silence meanwhile is ours: what they sent may still be on its way here.
   const Micros slept = last_tick == 0 ? 0 : now() - last_tick - kTick;
   last_tick = now();
+  tick_delay = slept;
   const Micros origin = loop.now().wall - now();
   const bool stepped =
       std::abs(origin - std::exchange(wall_origin, origin)) > options.election_timeout;
@@ -419,7 +483,7 @@ void PeerTransport::State::tick() {
   };
   probe_own_address();
   forget_guests();
-  give_some();
+  copies.tick(Loop::clock().monotonic);
   give_up_old(greeting);
   for (auto& [id, peer] : peers) give_up_old(peer.attempts);
   sweep();
@@ -432,7 +496,14 @@ void PeerTransport::State::tick_peer(Peer& peer) {
   if (peer.link && !compatible(options.versions, peer.link->versions)) {
     lose(peer, "it does not support the cluster version");
   }
-  const Micros silence_max = options.election_timeout * (rests(peer) ? kRestSilence : 1);
+  if (peer.link && peer.link->lost_fragment && !deaf_to(peer.address.id) &&
+      !mute_to(peer.address.id)) {
+    lose(peer, "an injected partition has interrupted a transfer");
+  }
+  const bool is_full = peer.link && peer.link->channel->window().is_congested();
+  const Micros silence_max = options.election_timeout * (is_full       ? kFullLinkSilence
+                                                         : rests(peer) ? kRestSilence
+                                                                       : 1);
   if (peer.link &&
       now() - peer.silent_since > std::max(in_turn(silence_max), 2 * peer.link->least_round_trip)) {
     lose(peer, "no messages received for " + millis(now() - peer.silent_since));
@@ -446,12 +517,10 @@ void PeerTransport::State::tick_peer(Peer& peer) {
   const Micros patience = peer.ours_to_dial ? interval : interval * 3 / 2;
   if (now() - peer.last_sent >= patience || now() >= peer.next_ping) {
     peer.next_ping = now() + std::min(kMeasureFactor * interval, in_turn(kClockSampleIntervalMax));
-    std::string sent_at;
-    put_u64(sent_at, static_cast<std::uint64_t>(Loop::clock().monotonic));
-    if (peer.link->exchanges_clocks) {
-      put_u64(sent_at, static_cast<std::uint64_t>(Loop::clock().wall));
-    }
-    send_own(peer, *peer.link, FrameKind::kPing, std::move(sent_at));
+    send_ping(peer);
+  } else if (peer.link->channel->is_blocked()) {
+    // An injected fault may have dropped the pong that the channel waits for.
+    peer.next_ping = std::min(peer.next_ping, now() + 2 * options.heartbeat_interval);
   }
 }
 
@@ -507,7 +576,8 @@ Result<std::unique_ptr<PeerTransport>> PeerTransport::open(Loop& loop, PeerOptio
   return std::unique_ptr<PeerTransport>(new PeerTransport(std::move(state)));
 }
 
-bool PeerTransport::send(MemberId to, FrameKind kind, std::string payload) {
+bool PeerTransport::send(MemberId to, FrameKind kind, std::string payload,
+                         std::optional<StreamId> stream) {
   State::Peer* peer = state_->find(to);
   if (peer == nullptr) {
     ++state_->strangers.dropped_not_connected;
@@ -517,20 +587,40 @@ bool PeerTransport::send(MemberId to, FrameKind kind, std::string payload) {
     ++peer->counts.dropped_not_connected;
     return false;
   }
-  std::size_t queued = peer->link->queued_bytes() + peer->held_bytes;
-  // An oversized frame must get through, and must not displace heartbeats and acknowledgements. It
-  // counts only against other oversized frames.
-  const std::size_t bytes = frame_bytes(payload.size());
-  if (bytes <= kOversizedAbove && queued > peer->later_bytes) {
-    queued -= std::min(queued - peer->later_bytes, peer->oversized_bytes);
-  }
-  if (queued + std::min(bytes, kOversizedAbove) > state_->options.queue_bytes_max) {
+  Channel& channel = *peer->link->channel;
+  // The streams have their own limits, and must not displace heartbeats and acknowledgements.
+  const std::size_t queued = peer->link->queued_bytes() + peer->held_bytes;
+  if (!stream && queued + frame_bytes(payload.size()) >
+                     state_->options.queue_bytes_max + channel.in_flight_bytes()) {
     ++peer->counts.dropped_queue_full;
     return false;
   }
   if (kind == FrameKind::kCp || kind == FrameKind::kAp) state_->spoke(*peer, peer->protocol_out);
-  state_->send_own(*peer, *peer->link, kind, std::move(payload));
+  if (state_->loses(*peer, payload.size())) return true;
+  if (!stream) {
+    state_->send_own(*peer, *peer->link, kind, std::move(payload));
+  } else if (!channel.send(*stream, kind, std::move(payload), Loop::clock().monotonic)) {
+    ++peer->counts.dropped_queue_full;
+    return false;
+  }
   return true;
+}
+
+StreamState PeerTransport::stream(MemberId id, StreamId stream) const {
+  const State::Peer* peer = state_->find(id);
+  if (peer == nullptr || !peer->link) return {};
+  return peer->link->channel->stream(stream, state_->now());
+}
+
+void PeerTransport::cancel(MemberId id, StreamId stream) {
+  State::Peer* peer = state_->find(id);
+  if (peer != nullptr && peer->link) peer->link->channel->cancel(stream);
+}
+
+InboundTraffic PeerTransport::inbound() const {
+  return {state_->inbound_bytes, std::ranges::any_of(state_->peers, [](const auto& each) {
+            return each.second.link && each.second.link->channel->is_receiving();
+          })};
 }
 
 PeerState PeerTransport::state(MemberId id) const {
@@ -538,7 +628,10 @@ PeerState PeerTransport::state(MemberId id) const {
   if (peer == nullptr) return {};
   PeerState out = peer->seen;
   out.name = peer->address.name;
-  if (peer->link) out.queued_bytes = peer->link->queued_bytes() + peer->held_bytes;
+  if (peer->link) {
+    out.queued_bytes =
+        peer->link->queued_bytes() + peer->held_bytes + peer->link->channel->queued_bytes();
+  }
   if (peer->link && peer->link->pongs >= kRoundTripSamples) {
     out.least_round_trip = peer->link->least_round_trip;
   }

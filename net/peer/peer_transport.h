@@ -18,8 +18,9 @@
 // out every heartbeat in which nothing else did, so only a dead peer or network is silent. Between
 // AP nodes that have nothing new to say both times are longer, and in groups of more than 16.
 //
-// A link may also be silent for two of its round trips. No attempt starts while two to the same
-// address are in their TLS handshakes.
+// Bulk messages pass through a Channel, so they delay no heartbeat. A link may be silent for two of
+// its round trips, and for 4 E while it is full, because TCP may then have to retransmit. No
+// attempt starts while two to the same address are in their TLS handshakes.
 //
 // With a TlsContext every link is encrypted, and both ends show and check certificates as it says.
 // A node with TLS and one without cannot meet; each hears of it in plaintext, as of a mismatch.
@@ -49,6 +50,7 @@
 
 #include "core/api/backup.h"
 #include "core/api/peer_greeting.h"
+#include "core/api/transfer.h"
 #include "core/util/clock_offsets.h"
 #include "core/util/cluster_version.h"
 #include "core/util/limits.h"
@@ -102,11 +104,12 @@ struct PeerOptions {
   Micros election_timeout = kElectionTimeout;  // E
   Micros redial_interval = kRedialInterval;
   std::size_t handshakes_max = 128;                  // accepted connections that are not links yet
-  std::size_t queue_bytes_max = kPeerQueueBytesMax;  // per link
+  std::size_t queue_bytes_max = kPeerQueueBytesMax;  // per stream, and for all other frames
   NodeVersions versions = {};
   bool usually_plaintext = false;  // HOST:PORT means http://, even if `tls` is set
   bool tls_only = false;           // http:// URLs are dialled with TLS too
   bool verifies_hosts = true;      // see net/peer/peer_certificates.h
+  std::string zone = {};           // told to a joining node
 
   bool usual_tls() const { return tls != nullptr && !usually_plaintext; }
   std::shared_ptr<TlsContext> tls_for(const ListenAddress& at) const {
@@ -196,7 +199,12 @@ class PeerTransport {
   // the frame is dropped, and the protocols above repeat what matters. A frame dropped by a fault
   // counts as sent.
   //   payload  at most kFrameBytesMax - kFrameHeaderBytes
-  bool send(MemberId to, FrameKind kind, std::string payload);
+  //   stream   that of a bulk message; other messages overtake all streams
+  bool send(MemberId to, FrameKind kind, std::string payload, std::optional<StreamId> stream = {});
+  // See PeerStreams.
+  StreamState stream(MemberId peer, StreamId id) const;
+  void cancel(MemberId peer, StreamId id);
+  InboundTraffic inbound() const;
 
   // Replaces the member list, which may include this node. A connection to an unlisted peer closes
   // after its queued frames are sent. The transport connects to new members and to `probed`.

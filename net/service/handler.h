@@ -35,15 +35,18 @@ struct LabDrop {  // of frames to (`out`) and from (`in`) the named peer
   bool out = true;
 };
 struct LabCommand {
-  enum class Kind { kDrop, kHeal, kShow, kDelay, kLoss, kPause, kKill, kDisk };
+  enum class Kind { kDrop, kHeal, kShow, kDelay, kLoss, kPause, kKill, kDisk, kBandwidth };
   Kind kind = Kind::kShow;
   std::vector<LabDrop> drops = {};   // kDrop: in place of what was dropped before
-  std::vector<std::string> to = {};  // kDelay, kLoss: the peers whom its frames reach so
+  std::vector<std::string> to =
+      {};  // kDelay, kLoss, kBandwidth: the peers whom its frames reach so
   Micros delay = 0;                  // kDelay; kDisk: of each write; 0: none any more
   std::int64_t loss_percent = 0;     // kLoss; 0: none any more
   std::int64_t above_bytes = 0;      // kLoss: only frames that are larger
   Micros for_micros = 0;   // ends by itself after this; 0: the default, 60 s, of a pause 10 s
   std::string token = {};  // of --lab-token
+  std::int64_t bits_per_second = 0;  // kBandwidth; 0: no limit any more
+  bool outlasts_heal = false;        // kBandwidth
 };
 // A fault in force, of a link: a delay, a loss, or else all frames are dropped; or of the disk.
 struct LabFault {
@@ -54,6 +57,7 @@ struct LabFault {
   Micros delay = 0;
   std::int64_t loss_percent = 0;
   std::int64_t above_bytes = 0;
+  std::int64_t bits_per_second = 0;
 };
 struct LabReply {
   Outcome outcome = Outcome::kOk;  // kFailed with kNotLab or kInvalid, else kOk

@@ -484,6 +484,7 @@ net::PeerOptions peer_connection_options(const ServeConfig& config) {
   // A link carries messages in both directions, so dialling in plaintext would admit anyone.
   options.tls_only = !has_scheme(config.listen_peer, false);
   options.verifies_hosts = config.verifies_peer_hosts;
+  options.zone = config.zone;
   return options;
 }
 

@@ -120,6 +120,37 @@ NumericValue size_value(std::string_view text) {
   return kMalformedValue;
 }
 
+NumericValue bandwidth_value(std::string_view text) {
+  text = without_plus(text);
+  // "MBps" is megabytes, and so is tc's "mbps". Only the usual spelling of megabits is safe.
+  const bool is_bps = text.ends_with("bps") && !text.ends_with("mbps") && !text.ends_with("gbps");
+  const auto rate = take_quantity(text);
+  if (!rate) return std::unexpected(rate.error());
+  if (!text.empty()) return kMalformedValue;
+  if (rate->unit.empty() && rate->number == 0) return 0;
+  double factor = 1;
+  for (const std::string prefix : {"", "k", "m", "g"}) {
+    if (rate->unit == prefix + "bit" || rate->unit == prefix + "bit/s" ||
+        (is_bps && rate->unit == prefix + "bps")) {
+      return truncate_to_int64(std::round(rate->number * factor));
+    }
+    factor *= 1000;
+  }
+  return kMalformedValue;
+}
+
+std::string bandwidth_text(std::int64_t bits_per_second) {
+  auto number = static_cast<double>(bits_per_second);
+  std::string_view prefixes = " kMG";
+  for (; number >= 1000 && prefixes.size() > 1; prefixes.remove_prefix(1)) number /= 1000;
+  std::array<char, 32> digits{};
+  char* end = std::to_chars(digits.data(), digits.data() + digits.size(), number,
+                            std::chars_format::general, 6)
+                  .ptr;
+  return std::string(digits.data(), end) + ' ' +
+         std::string(trim_whitespace(prefixes.substr(0, 1))) + "bit/s";
+}
+
 NumericValue duration_value(std::string_view text, std::int64_t unit_micros) {
   text = without_plus(text);
   const bool ends_with_capital_m = text.ends_with('M');

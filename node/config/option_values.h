@@ -17,7 +17,7 @@ using NumericValue = std::expected<std::int64_t, ValueError>;
 
 std::string_view trim_whitespace(std::string_view text);
 
-// These four ignore letter case and surrounding whitespace.
+// These five ignore letter case and surrounding whitespace.
 // 1 for true, t, yes, on or 1; 0 for false, f, no, off or 0.
 NumericValue switch_value(std::string_view text);
 NumericValue integer_value(std::string_view text);
@@ -25,6 +25,11 @@ NumericValue integer_value(std::string_view text);
 NumericValue size_value(std::string_view text);
 // Microseconds in "250ms", "1.5m", "1h30m" or "1d". A bare number counts `unit_micros`.
 NumericValue duration_value(std::string_view text, std::int64_t unit_micros);
+// Bits per second in "500kbit", "5 Mbit/s" or "1Gbps". Every unit is a power of 1000, and only 0
+// needs none.
+NumericValue bandwidth_value(std::string_view text);
+// "5 Mbit/s"
+std::string bandwidth_text(std::int64_t bits_per_second);
 
 // For callers that do not distinguish the errors.
 std::optional<std::int64_t> parse_duration(std::string_view text, std::int64_t unit_micros);

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "core/api/zone.h"
 #include "core/util/hash.h"
 #include "core/util/limits.h"
 #include "node/config/etcd_options.h"
@@ -92,6 +93,10 @@ Checked<void> read_numbers(const Parsed& parsed, ServeConfig& config) {
   config.max_clock_offset = parsed.micros("max-clock-offset");
   if (config.max_clock_offset < 100 * kMillisecond || config.max_clock_offset > 3600 * kSecond) {
     return std::unexpected(parsed.invalid("max-clock-offset", "a duration from 100ms to 1h"));
+  }
+  config.zone = parsed.text("zone");
+  if (parsed.has("zone") && !is_zone_name(config.zone)) {
+    return std::unexpected(parsed.invalid("zone", "1 to 63 letters, digits, '-', '_' or '.'"));
   }
   config.scrub_interval = parsed.micros("scrub-interval");
   config.record = parsed.on("record");

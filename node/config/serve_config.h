@@ -55,11 +55,13 @@ struct ServeConfig {
   // nodes' client addresses alone, at those, which are asked to add this node, too.
   bool joins = false;
   std::vector<HostPort> join_through;
+  MemberId joined_through = {};  // the first of them that has answered at this start
   bool authenticates_peers = false;
   bool has_join_list = false;  // --join was given
   std::string list_text;  // n1=127.0.0.1:2380,... sorted: equal on nodes that agree
   Micros heartbeat_interval = kHeartbeatInterval;
   Micros election_timeout = kElectionTimeout;
+  std::string zone = {};  // empty: none
   Durability durability = Durability::kSync;
   Consistency consistency = {};       // the default levels
   Mode consistency_mode = Mode::kCp;  // --mode as given; `mode` becomes the founding mode

@@ -9,6 +9,7 @@
 #include <system_error>
 
 #include "core/util/hex.h"
+#include "node/config/option_values.h"
 
 namespace capstan::node {
 namespace {
@@ -75,6 +76,9 @@ std::string fault_text(const net::LabFault& fault) {
   if (fault.delay > 0) {
     return "delays frames to " + fault.peer + " by " + std::to_string(fault.delay / kMillisecond) +
            " ms";
+  }
+  if (fault.bits_per_second > 0) {
+    return "limits its link to " + fault.peer + " to " + bandwidth_text(fault.bits_per_second);
   }
   if (fault.loss_percent > 0) {
     return "drops " + std::to_string(fault.loss_percent) + "% of frames " +

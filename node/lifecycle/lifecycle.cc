@@ -556,8 +556,11 @@ void Lifecycle::send_notices(const std::vector<ReplicaFacts>& replicas, Output& 
   const bool keeps_asking = !record_.founding || is_filling() || backlog_.is_returning();
   for (auto& [member, link] : links_) {
     if (!link.greeting) continue;
-    const bool asks = (keeps_asking || !link.answered) &&
-                      (!link.asked_at || now_ - *link.asked_at >= kNoticeInterval);
+    // A long wait means a slow link, which frequent questions would slow further.
+    if (!keeps_asking || !link.asks_since) link.asks_since = now_;
+    const Micros interval = std::clamp((now_ - *link.asks_since) / 8, kNoticeInterval, kSecond);
+    const bool asks =
+        (keeps_asking || !link.answered) && (!link.asked_at || now_ - *link.asked_at >= interval);
     if (!asks && !link.owed_answer) continue;
     LifecycleNotice notice{asks, record_.founding, std::nullopt, awaited()};
     if (asks) link.asked_at = now_;

@@ -167,7 +167,7 @@ class Lifecycle {
     NodeId disk;
     std::optional<Roster> roster = {};  // of the peer, until the record has it
     bool answered = false, owed_answer = false;
-    std::optional<Micros> asked_at = {};
+    std::optional<Micros> asked_at = {}, asks_since = {};
   };
   struct Replica {
     std::optional<ReplicaFill> fill;  // set while the store is unfilled

@@ -37,10 +37,15 @@ struct LifecycleMessage {
 };
 using PeerMessage = std::variant<cp::Message, ap::Message, LifecycleMessage>;
 
+inline std::optional<StreamId> stream_of(const PeerMessage& message) {
+  if (const auto* raft = std::get_if<cp::Message>(&message)) return cp::stream_of(*raft);
+  if (const auto* gossip = std::get_if<ap::Message>(&message)) return ap::stream_of(*gossip);
+  return std::nullopt;
+}
+
 // Sending never fails. A message that cannot be delivered is lost.
-class PeerSender {
+class PeerSender : public PeerStreams {
  public:
-  virtual ~PeerSender() = default;
   virtual void send(MemberId to, PeerMessage message) = 0;
 };
 
@@ -117,9 +122,13 @@ class GroupTable final : private cp::Sender, private ap::Sender {
   // Calls `done` when every engine has shut down.
   void stop(std::move_only_function<void()> done);
 
+  StreamState stream(MemberId peer, StreamId id) const override { return sender_.stream(peer, id); }
+  InboundTraffic inbound() const override { return sender_.inbound(); }
+
  private:
   void send(MemberId to, cp::Message message) override;
   void send(MemberId to, ap::Message message) override;
+  void cancel(MemberId peer, StreamId id) override { sender_.cancel(peer, id); }
 
   PeerSender& sender_;
   Quotas quotas_;

@@ -117,6 +117,7 @@ void Machine::tick() {
     address_update_.tick();
   }
   groups_.tick();
+  measure_catch_up();
   lifecycle_->step(now());
   negotiate_version();
   access_->tick();
@@ -172,6 +173,27 @@ void Machine::negotiate_version() {
   if (config_.versions == negotiator_.versions()) return;
   config_.versions = negotiator_.versions();
   if (config_.on_activation) config_.on_activation(config_.versions.active);
+}
+
+void Machine::measure_catch_up() {
+  std::erase_if(catch_up_, [this](const auto& at) { return groups_.find(at.first) == nullptr; });
+  for (const ReplicationGroup& group : groups_.all()) {
+    if (group.retired || !catch_up_[group.id].is_due(now().monotonic)) continue;
+    catch_up_[group.id].sample(now().monotonic, group.engine->progress(), groups_.inbound());
+  }
+}
+
+std::vector<CatchUpStatus> Machine::catch_up() const {
+  std::vector<CatchUpStatus> all;
+  for (const auto& [group, meter] : catch_up_) {
+    std::optional<CatchUpStatus> status = meter.status();
+    if (!status) continue;
+    status->mode = group_mode(group);
+    const auto rule = std::ranges::find(rules().all(), group, &KeyspaceRule::group);
+    if (status->mode == Mode::kAp && rule != rules().all().end()) status->keyspace = rule->prefix;
+    all.push_back(*std::move(status));
+  }
+  return all;
 }
 
 bool Machine::can_commit() const {
@@ -332,6 +354,10 @@ StatusResult Machine::describe(const KeyspaceRule& rule) const {
   const ap::Engine* replica = rule.mode == Mode::kAp ? group_of(rule) : nullptr;
   if (replica != nullptr && versions().active >= ClusterVersion::k3) {
     status.no_quorum = replica->level_shortage({ConsistencyLevel::kQuorum}).value_or("");
+  }
+  status.catch_up = catch_up();
+  for (const CatchUpStatus& each : status.catch_up) {
+    status.warnings.push_back(catch_up_text(status.name, each));
   }
   if (!own) return status;
   LevelProblems levels = level_problems();

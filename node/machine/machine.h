@@ -17,6 +17,7 @@
 #pragma once
 
 #include <array>
+#include <map>
 #include <memory>
 #include <optional>
 #include <string>
@@ -39,6 +40,7 @@
 #include "node/machine/access_gate.h"
 #include "node/machine/address_update.h"
 #include "node/machine/backup_service.h"
+#include "node/machine/catch_up_meter.h"
 #include "node/machine/cold_requests.h"
 #include "node/machine/group_table.h"
 #include "node/machine/handover.h"
@@ -152,6 +154,8 @@ class Machine {
   bool announces_address() const { return address_update_.pending(); }
   const Lifecycle& lifecycle() const { return lifecycle_->lifecycle(); }
   StatusResult describe() const;
+  // The replication groups that are behind on this node.
+  std::vector<CatchUpStatus> catch_up() const;
   // A node is ready if another node may be stopped. The server adds the state of the disks.
   Lifecycle::Assessment assess() const { return lifecycle().assess(lifecycle_->facts(now())); }
   bool ready() const { return assess().ready(); }
@@ -197,6 +201,7 @@ class Machine {
   void check_keyspaces(NodeFacts& facts) const;
   void negotiate_version();
   void stop_groups();
+  void measure_catch_up();
   std::optional<Refusal> lifecycle_refusal(const RequestBody& body) const;
 
   void warn_of_open_peer_port();
@@ -249,6 +254,7 @@ class Machine {
   PendingRequests pending_{config_.engine, {kPendingRequestsMax, config_.pending_bytes_max}};
   RequestLevels levels_{config_.consistency, config_.consistency_mode.value_or(config_.mode)};
   ColdRequests cold_{groups_};
+  std::map<GroupId, CatchUpMeter> catch_up_;
   JobQueue range_joins_{config_.engine.wants_turn};
   WaitQueue waits_{config_.engine.name};
   mutable std::shared_ptr<const Catalog> catalog_;

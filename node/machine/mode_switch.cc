@@ -44,6 +44,7 @@ bool ModeSwitch::advance(const KeyspaceRule& rule, ap::Engine* engine,
   const bool behind_fence = rule.fenced && attempt_.first == attempt.first;
   if (std::exchange(attempt_, attempt) != attempt) {
     since_ = now.monotonic;
+    first_pass_batches_ = 0;
     unsettled_since_.reset();
     // Of one engine several parts may leave, one after the other: who notes nothing ends nothing.
     if (!behind_fence && std::exchange(carried_, {}).begun) engine_->note_changes(false);
@@ -98,7 +99,7 @@ void ModeSwitch::lead(const KeyspaceRule& rule, Now now) {
     case SwitchPhase::kAp:
       return release_rows(rule, std::move(step));
     case SwitchPhase::kCopyToCp:
-      return fence(rule, std::move(step), now.monotonic - since_);
+      return fence(rule, std::move(step), now.monotonic);
     case SwitchPhase::kFenced:
       // The report of a replica that is being rebuilt can still agree with the others.
       if (unsettled_since_ && now.monotonic - *unsettled_since_ >= kReportsWithin &&
@@ -137,7 +138,14 @@ void ModeSwitch::leave(KeyspaceStep step) {
   steps_.submit(log_, std::move(step));
 }
 
-void ModeSwitch::fence(const KeyspaceRule& rule, KeyspaceStep step, Micros elapsed) {
+bool ModeSwitch::awaits_link(const std::vector<MemberId>& members) const {
+  return !mutants::fence_ignores_links && std::ranges::any_of(members, [this](MemberId id) {
+    return log_.is_transferring(id) || (engine_ != nullptr && engine_->is_transferring(id));
+  });
+}
+
+void ModeSwitch::fence(const KeyspaceRule& rule, KeyspaceStep step, Micros now) {
+  const Micros elapsed = now - since_;
   const auto is_reachable = [&](MemberId id) { return id == self_ || log_.raft().connected(id); };
   // A replica that has not joined the Raft group yet would miss the fence.
   const auto is_covered = [&](const Member& member) {
@@ -149,9 +157,18 @@ void ModeSwitch::fence(const KeyspaceRule& rule, KeyspaceStep step, Micros elaps
     if (elapsed >= kReportsWithin) give_up(rule, "a member is unreachable");
   } else if (engine_ != nullptr && any_leaves(engine_->members().group(), step.members)) {
     if (elapsed >= kReportsWithin) give_up(rule, "a member is being removed");
-  } else if (elapsed >= kCarriesAtMost) {
-    give_up(rule, "its rows change faster than they can be copied to the Raft log");
-  } else if (carry(rule)) {
+  } else if (now - std::max(since_, scanned_at_) >= kCarriesAtMost) {
+    give_up(rule, awaits_link(step.members)
+                      ? "the link to a member is full"
+                      : "its rows change faster than they can be copied to the Raft log");
+  } else if (!awaits_link(step.members)) {
+    // The first pass has an end, so its duration has no limit. Only repeated passes could be
+    // endless.
+    if (carried_.batches > first_pass_batches_ && carried_.stage != Carried::Stage::kChanges) {
+      first_pass_batches_ = carried_.batches;
+      scanned_at_ = now;
+    }
+    if (!carry(rule)) return;
     step.kind = KeyspaceStep::Kind::kFence;
     steps_.submit(log_, std::move(step));
   }

@@ -5,7 +5,8 @@
 //              once all founders are, or the others say nothing more, the leader lets the keyspace
 //              leave
 //              report the copy, whole; once all founders have, the leader lets the log forget it
-//   AP ─► CP   the leader carries its rows into the log, while clients still write
+//   AP ─► CP   the leader carries its rows into the log, while clients still write; the
+//              slowest link sets the pace, so that no member is behind at the fence
 //              the fence: no writes any more; report the copy, again as it grows, until they
 //              are equal; the leader carries what the log has otherwise, and then the keyspace
 //
@@ -53,9 +54,10 @@ class ModeSwitch {
   std::vector<MemberId> participants(const KeyspaceRule& rule) const;
   // The leader's work in each phase. `elapsed` counts from the start of the phase.
   void leave(KeyspaceStep step);
-  void fence(const KeyspaceRule& rule, KeyspaceStep step, Micros elapsed);
+  void fence(const KeyspaceRule& rule, KeyspaceStep step, Micros now);
   void cut_over(const KeyspaceRule& rule, KeyspaceStep step, Micros elapsed);
   void release_rows(const KeyspaceRule& rule, KeyspaceStep step);
+  bool awaits_link(const std::vector<MemberId>& members) const;
   bool carry(const KeyspaceRule& rule);
   struct Batch;
   void add_rows(Batch& batch, const KeyspaceRule& rule);
@@ -73,6 +75,8 @@ class ModeSwitch {
 
   std::pair<Epoch, bool> attempt_;  // seen last; and whether behind the fence
   Micros since_ = 0;                // when it was seen first
+  Micros scanned_at_ = 0;           // leader: when the first pass over the rows last advanced
+  std::uint64_t first_pass_batches_ = 0;
   std::vector<CopyReport> heard_;   // leader: what members that make ready have said
   Micros heard_at_ = 0;             // and when that was news
   std::uint64_t log_is_empty_ = 0;  // leader: nothing was left there, at this version of the rules

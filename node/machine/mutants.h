@@ -79,10 +79,11 @@ CAPSTAN_NODE_MUTANT(default_level_ignored);    // a node that refuses the defaul
 CAPSTAN_NODE_MUTANT(uncounted_replica_ready);  // so is a replica that counts in no quorum yet
 CAPSTAN_NODE_MUTANT(upgrade_awaits_level);  // a level of a later cluster version keeps it unready
 
-CAPSTAN_NODE_MUTANT(carry_before_claim);           // a switch compares rows with an outdated state
-CAPSTAN_NODE_MUTANT(outdated_report_holds_fence);  // a rebuilding leader keeps clients waiting
-CAPSTAN_NODE_MUTANT(salvage_trusts_old_rules);     // a salvage does not wait for the log's leader
-CAPSTAN_NODE_MUTANT(leaving_salvage_waits);        // it waits although it is outside the log
+CAPSTAN_NODE_MUTANT(carry_before_claim);   // a switch compares rows with an outdated state
+CAPSTAN_NODE_MUTANT(fence_ignores_links);  // a switch fences before a slow link has the rows
+CAPSTAN_NODE_MUTANT(outdated_report_holds_fence);    // a rebuilding leader keeps clients waiting
+CAPSTAN_NODE_MUTANT(salvage_trusts_old_rules);       // a salvage does not wait for the log's leader
+CAPSTAN_NODE_MUTANT(leaving_salvage_waits);          // it waits although it is outside the log
 CAPSTAN_NODE_MUTANT(leaving_salvage_ignores_fence);  // it never waits if its member is leaving
 
 // Batches

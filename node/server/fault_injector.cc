@@ -7,6 +7,7 @@
 
 #include "core/util/trace.h"
 #include "node/config/exit_codes.h"
+#include "node/config/option_values.h"
 
 namespace capstan::node {
 namespace {
@@ -31,7 +32,8 @@ std::vector<net::LabFault> FaultInjector::active() const {
     const auto member = std::ranges::find(members, fault.peer, &Member::id);
     if (member == members.end()) continue;
     out.push_back({member->name, fault.in, fault.out, fault.until - now, fault.delay,
-                   fault.loss_percent, static_cast<std::int64_t>(fault.above_bytes)});
+                   fault.loss_percent, static_cast<std::int64_t>(fault.above_bytes),
+                   fault.bits_per_second});
   }
   return out;
 }
@@ -44,6 +46,11 @@ std::string FaultInjector::disturb_links(const net::LabCommand& command) {
   }
   if (command.loss_percent < 0 || command.loss_percent > 100) {
     return "the loss rate must be between 0 and 100 percent";
+  }
+  if (const std::int64_t limit = command.bits_per_second;
+      limit != 0 && (limit < net::kBandwidthMin || limit > net::kBandwidthMax)) {
+    return "the bandwidth must be between " + bandwidth_text(net::kBandwidthMin) + " and " +
+           bandwidth_text(net::kBandwidthMax) + ", or 0";
   }
   const Micros duration = command.for_micros > 0 ? command.for_micros : kLabCutMax;
   const std::vector<Member> members = machine_.members();
@@ -70,6 +77,21 @@ std::string FaultInjector::disturb_links(const net::LabCommand& command) {
     if (faults.empty()) return "";  // the partition affects no link of this node
     trace(Level::kWarn, "lab_cut", config_.name + " drops frames on its links with " + names,
           {{"for", seconds_text(duration)}});
+    return "";
+  }
+  if (command.kind == Kind::kBandwidth) {
+    for (const std::string& name : command.to) {
+      const net::PeerFault fault{.peer = {},
+                                 .out = true,
+                                 .kind = net::FaultKind::kBandwidth,
+                                 .bits_per_second = command.bits_per_second,
+                                 .outlasts_heal = command.outlasts_heal};
+      if (!add(name, fault)) return no_peer(name);
+    }
+    for (const net::PeerFault& fault : faults) links_.set(fault);
+    if (faults.empty()) return "";
+    trace(Level::kWarn, "lab_bandwidth", config_.name + " limits its links to " + names,
+          {{"to", bandwidth_text(command.bits_per_second)}, {"for", seconds_text(duration)}});
     return "";
   }
   const bool delays = command.kind == Kind::kDelay;
@@ -129,6 +151,7 @@ std::string FaultInjector::apply(const net::LabCommand& command) {
     case Kind::kDrop:
     case Kind::kDelay:
     case Kind::kLoss:
+    case Kind::kBandwidth:
       return disturb_links(command);
     case Kind::kDisk:
       return slow_disk(command.delay, command.for_micros);

@@ -126,6 +126,28 @@ struct Staging {
   }
 };
 
+// The addresses to request a copy from, best first. If members of this node's zone are running, no
+// other member is asked: anti-entropy inside the zone is cheaper than a copy from outside.
+std::vector<net::ListenAddress> copy_sources(net::Loop& loop, const ServeConfig& config) {
+  std::vector<ConfiguredMember> members = other_members(config);
+  if (members.empty()) return {};
+  // Several that join at once ask different members.
+  const auto first = static_cast<std::ptrdiff_t>(config.self.value % members.size());
+  std::ranges::rotate(members, members.begin() + first);
+  std::ranges::stable_partition(
+      members, [&](const ConfiguredMember& member) { return member.id == config.joined_through; });
+  if (config.zone.empty()) return addresses_of(members, config);
+
+  const StartQuestion question{
+      .kind = StartQuestion::Kind::kPeers, .self = config.self, .shows_list = true};
+  std::vector<ConfiguredMember> neighbours;
+  for (const ConfiguredMember& member : members) {
+    const auto answer = ask(loop, config, question, addresses_of({member}, config));
+    if (answer && answer->zone == config.zone) neighbours.push_back(member);
+  }
+  return addresses_of(neighbours.empty() ? members : neighbours, config);
+}
+
 // ---- By client addresses ------------------------------------------------------------------------
 
 // Nullopt: not a list of members.
@@ -252,6 +274,7 @@ StartAnswer ask_client_ports(const ServeConfig& config, const StartQuestion& que
       } else if (is_asked_cluster(answer, *members, question)) {
         ClusterAnswer cluster{reply.header.cluster, *std::move(members), reply.mode,
                               reply.epoch > Epoch{1}};
+        cluster.answered_by = reply.header.member;
         if (question.kind == StartQuestion::Kind::kAddMember) return cluster;
         std::vector<HostPort> unasked = config.join_through;
         std::erase_if(unasked,
@@ -288,16 +311,11 @@ StartAnswer ask_cluster(net::Loop& loop, const AuthenticateRequest& login,
 }
 
 Status copy_base(net::Loop& loop, const ServeConfig& config, Base& base, ProbeResponder& probes) {
-  std::vector<net::ListenAddress> others = addresses_of(other_members(config), config);
   const StartQuestion question{.kind = StartQuestion::Kind::kPeers,
                                .self = config.self,
                                .retries = true,
                                .shows_list = true};
-  // Several that join at once ask different members.
-  const auto first =
-      static_cast<std::ptrdiff_t>(config.self.value % std::max<std::size_t>(others.size(), 1));
-  std::ranges::rotate(others, others.begin() + first);
-  for (const net::ListenAddress& at : others) {
+  for (const net::ListenAddress& at : copy_sources(loop, config)) {
     const std::string where = at.host + ':' + std::to_string(at.port);
     Staging staging{base};
     std::uint64_t received = 0;

@@ -54,7 +54,20 @@ void Monitor::track_outage() {
          {"refused", std::to_string(failed - outage_->failed_before)}});
 }
 
+void Monitor::log_catch_up() {
+  constexpr Micros kInterval = 10 * kSecond;
+  const std::vector<CatchUpStatus> groups = node_.machine.catch_up();
+  if (groups.empty()) return catch_up_logged_at_.reset();
+  if (catch_up_logged_at_ && now() - *catch_up_logged_at_ < kInterval) return;
+  catch_up_logged_at_ = now();
+  for (const CatchUpStatus& group : groups) {
+    trace(group.exceeds_link ? Level::kWarn : Level::kInfo, "behind",
+          catch_up_text(node_.config.name, group));
+  }
+}
+
 void Monitor::observe() {
+  log_catch_up();
   health_.observe(node_.machine);
   problems_.observe(node_.config, node_.machine, *node_.peers.transport());
   const std::vector<StoreStatus> all = node_.stores.statuses();

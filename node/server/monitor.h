@@ -55,6 +55,7 @@ class Monitor {
 
   Micros now() const { return node_.machine.now().monotonic; }
   void track_outage();
+  void log_catch_up();
 
   Sources node_;
   Now started_;
@@ -65,6 +66,7 @@ class Monitor {
   Micros past_outages_ = 0;  // their total duration
   bool was_ready_ = false;   // at least once since the start
   bool has_space_ = true;
+  std::optional<Micros> catch_up_logged_at_;  // while a replication group is behind
   MemberId leader_;
   std::uint64_t leader_changes_ = 0;
 };

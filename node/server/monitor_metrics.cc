@@ -222,6 +222,22 @@ void grpc_metrics(MetricsWriter& out, const net::DoorCounts& clients) {
               "Bytes sent to gRPC clients, including HTTP/2 framing.", clients.grpc_bytes_out);
 }
 
+void catch_up_metrics(MetricsWriter& out, const std::vector<CatchUpStatus>& groups) {
+  CatchUpStatus sum;
+  for (const CatchUpStatus& group : groups) {
+    sum.behind += group.behind;
+    sum.received_per_second += group.received_per_second;
+    sum.exceeds_link = sum.exceeds_link || group.exceeds_link;
+  }
+  out.gauge("capstan_catch_up_behind",
+            "AP writes and Raft entries that this node lacks, once it is two seconds behind.",
+            sum.behind);
+  out.gauge("capstan_catch_up_per_second", "The rate at which this node receives them.",
+            sum.received_per_second);
+  out.gauge("capstan_writes_exceed_link", "1 if this node falls behind because its link is full.",
+            sum.exceeds_link);
+}
+
 void ap_metrics(MetricsWriter& out, const StatusResult& status) {
   out.counter("capstan_conflicts_total", "Writes lost to a concurrent write.", status.conflicts,
               metric_label("rule", "lww"));
@@ -427,6 +443,7 @@ std::string Monitor::metrics_text(const net::DoorCounts& clients, std::size_t cl
   } else {
     ap_metrics(out, status);
   }
+  catch_up_metrics(out, status.catch_up);
   out.gauge("capstan_writes_allowed", "1 if the disk space and the quotas allow writes.",
             std::ranges::find(now_health.checks, "space", &net::HealthCheck::name)->ok);
   out.gauge("capstan_cluster_version", "Active cluster version.", status.cluster_version);

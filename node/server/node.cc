@@ -226,6 +226,7 @@ void Node::Parts::make_machine(std::unique_ptr<Store> store) {
   with.consistency_mode = config.consistency_mode;
   with.engine.heartbeat_interval = config.heartbeat_interval;
   with.engine.election_timeout = config.election_timeout;
+  with.engine.zone = config.zone;
   with.engine.auto_compaction = config.auto_compaction;
   with.engine.quota_bytes = config.quota_bytes;
   with.engine.request_limits = config.request_limits;

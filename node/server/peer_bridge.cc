@@ -73,11 +73,12 @@ net::PeerCounts PeerBridge::counts() const {
 void PeerBridge::send(MemberId to, PeerMessage message) {
   if (!transport_) return;
   if (const auto* cp = std::get_if<cp::Message>(&message)) {
-    transport_->send(to, net::FrameKind::kCp, net::encode(*cp));
+    transport_->send(to, net::FrameKind::kCp, net::encode(*cp), stream_of(message));
   } else if (auto* notice = std::get_if<LifecycleMessage>(&message)) {
     transport_->send(to, net::FrameKind::kLifecycle, std::move(notice->bytes));
   } else {
-    transport_->send(to, net::FrameKind::kAp, net::encode(std::get<ap::Message>(message)));
+    transport_->send(to, net::FrameKind::kAp, net::encode(std::get<ap::Message>(message)),
+                     stream_of(message));
   }
 }
 

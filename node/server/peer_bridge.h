@@ -35,6 +35,15 @@ class PeerBridge final : public PeerSender, public net::PeerEvents {
   void end_turn() { pubsub_.end_turn(*transport_); }
 
   void send(MemberId to, PeerMessage message) override;
+  StreamState stream(MemberId peer, StreamId id) const override {
+    return transport_ ? transport_->stream(peer, id) : StreamState();
+  }
+  void cancel(MemberId peer, StreamId id) override {
+    if (transport_) transport_->cancel(peer, id);
+  }
+  InboundTraffic inbound() const override {
+    return transport_ ? transport_->inbound() : InboundTraffic();
+  }
   // Call this after each membership change.
   void update_links();
 

@@ -34,7 +34,9 @@ void PubSubBridge::end_turn(net::PeerTransport& transport) {
   if (!std::exchange(flush_due_, false)) return;
   if (machine_->versions().active >= ClusterVersion::k4) broker_->share_settings();
   broker_->flush(loop_.now().monotonic, [&](MemberId peer, std::string frame) {
-    if (passes_frames()) transport.send(peer, net::FrameKind::kPubSub, std::move(frame));
+    if (!passes_frames()) return;
+    transport.send(peer, net::FrameKind::kPubSub, std::move(frame),
+                   StreamId{{}, StreamKind::kPubSub});
   });
 }
 

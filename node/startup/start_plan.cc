@@ -104,6 +104,7 @@ class StartPlanner {
     config_.cluster = answer.cluster;
     config_.self = listed->id;
     config_.members = answer.members;
+    config_.joined_through = answer.answered_by;
     const auto self = std::ranges::find(config_.members, config_.self, &ConfiguredMember::id);
     self->name = config_.name;
     self->client_urls = config_.advertise_client;

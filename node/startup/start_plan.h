@@ -54,6 +54,7 @@ struct ClusterAnswer {
   Mode mode = Mode::kCp;      // the founding mode; from a client port, that of the default keyspace
   bool has_switched = false;  // from a client port
   std::string responder = {};  // from a peer port: the name of the member that has answered
+  MemberId answered_by = {};   // from a client port
 };
 // The error says why there is no answer.
 using StartAnswer = std::expected<ClusterAnswer, std::string>;

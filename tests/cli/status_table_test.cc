@@ -166,6 +166,14 @@ TEST_CASE("status: a lost disk that only one node knows by name is no divergence
   CHECK(status_table(nodes).contains("divergent"));
 }
 
+TEST_CASE("status: zones are listed, and so is a node that lacks one") {
+  auto nodes = views({{"n1", "replica", {"n2"}}, {"n2", "replica", {"n1"}}}, Mode::kAp);
+  CHECK(!status_table(nodes).contains("zone"));
+  if (auto& status = nodes[0].status) status->peers[0].zone = "eu";
+  CHECK(status_table(nodes).contains("zone eu: n1\n"));
+  CHECK(status_table(nodes).contains("no zone: n2\n"));
+}
+
 TEST_CASE("status: a duplicate is not shown as recovering") {
   auto nodes = views({{"n1", "leader", {"n2"}}, {"n2", "recovering", {"n1"}}}, Mode::kCp);
   if (auto& status = nodes[1].status) status->lifecycle.state = "duplicate";

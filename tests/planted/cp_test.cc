@@ -108,10 +108,7 @@ TEST_CASE("mutants: a catch-up that is slow or does not finish is caught") {
   using enum cp::Mutant;
   check_caught(kLogNotRetained,
                [] { return DistantMember(kSnapshotUnderLoad).needs_one_snapshot(); });
-  check_caught(kWindowFixed, [] {
-    return DistantMember({.bytes_per_second = 5'000'000, .missed_bytes = 15'000'000})
-        .uses_half_of_the_link();
-  });
+  check_caught(kIdleClusterPaced, idle_cluster_is_not_paced);
   check_caught(kReleasedGroupsRead, prompt_member_needs_no_snapshot);
   check_caught(kNeededMemberPaced, needed_member_is_not_paced);
   check_caught(kReadyWhileBehind, [] {

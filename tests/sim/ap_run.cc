@@ -179,7 +179,7 @@ class ApRun {
       const auto settled = [&] {
         return changes.open() == 0 && !(members_ = changes.settle()).empty();
       };
-      if (!cluster_.within(kConvergeWithin, settled, 10 * kMillisecond)) {
+      if (!cluster_.within(kConvergeWithin + cluster_.copy_time(), settled, 10 * kMillisecond)) {
         return world().fail("members", "10 s after the heal not all agree on who belongs:" +
                                            cluster_.faults->members().views());
       }

@@ -79,4 +79,26 @@ std::optional<Reply> Cluster::ask(int number, RequestBody body, Micros patience)
   return std::move(*slot);
 }
 
+Micros Cluster::copy_time() const {
+  if (!options.capacity) return 0;
+  std::uint64_t largest = 0, rows = 0;
+  for (const auto& each : nodes) {
+    if (!each->running()) continue;
+    std::uint64_t bytes = 0, ap_bytes = 0;
+    for (const node::ReplicationGroup& group : each->machine()->groups().all()) {
+      if (group.ap() != nullptr) ap_bytes += group.ap()->stored_bytes();
+    }
+    if (const cp::Engine* log = each->machine()->cp_engine()) {
+      StatusResult status;
+      log->describe(status);
+      bytes = status.base_live_bytes + status.table_bytes;
+    }
+    constexpr std::size_t kLeastRowBytes = 32;
+    largest = std::max(largest, bytes + ap_bytes);
+    rows = std::max(rows, ap_bytes / std::max(options.sync_slice_bytes, kLeastRowBytes));
+  }
+  // A sync has two slices in flight per round trip, and a slice holds at least one row.
+  return net->transfer_bound(largest * static_cast<std::uint64_t>(options.nodes - 1), rows / 2);
+}
+
 }  // namespace capstan::sim

@@ -35,6 +35,8 @@ class Cluster {
   bool run_while_waiting(Micros until, const std::function<bool()>& done,
                          Micros step = kMillisecond);
   // The same, for at most `patience` from now.
+  // The time in which the slow links, if any, can bring the largest replica to all other nodes.
+  Micros copy_time() const;
   bool within(Micros patience, const std::function<bool()>& done, Micros step = kMillisecond) {
     return run_while_waiting(world.now() + patience, done, step);
   }

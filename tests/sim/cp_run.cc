@@ -194,7 +194,8 @@ class CpRun {
   void check_progress() {
     // Who misses much waits for a few checkpoints of the leader's, since its disk reads the log in
     // turn.
-    if (!all_write_within(kProgressWithin + 10 * cluster_.options.checkpoint_max)) {
+    if (!all_write_within(kProgressWithin + 10 * cluster_.options.checkpoint_max +
+                          cluster_.copy_time())) {
       world().fail("progress",
                    "a node did not acknowledge a write soon after the heal:" + where_all_stand());
     }

@@ -25,7 +25,8 @@ void DiskReplacer::finish() {
   if (!cluster_.options.replace) return;
   finishing_ = true;
   while (!done() && !cluster_.world.failed()) {
-    if (cluster_.within(kReplacerPatience, [this, at = node_] { return node_ != at; })) continue;
+    const Micros patience = kReplacerPatience + cluster_.copy_time();
+    if (cluster_.within(patience, [this, at = node_] { return node_ != at; })) continue;
     const SimNode& node = cluster_.node(node_);
     std::string what = step_ == Step::kStopping ? " does not stop" : " does not become ready";
     if (node.running()) {

@@ -211,6 +211,7 @@ void Faults::heal() {
   // A disk that needs 500 ms for 512 bytes is a fault too. No copy would finish under load.
   constexpr Micros kSlowDisksEnd = 3 * kSecond;
   world_.after(kSlowDisksEnd, [this] {
+    net_.speed_up_links();
     for (auto& node : nodes_) {
       node->speed_up_disk();
       // An AP majority can found a cluster without a member of an older release. The handshake

@@ -22,6 +22,7 @@ constexpr Flag kOptionFlags[] = {
     {"backups", &Options::backups, 0.3, 0},
     {"bridge", &Options::bridge, 0.45, 0.45},
     {"bursts", &Options::bursts, 0.45, 0.45},
+    {"capacity", &Options::capacity, 0.25, 0.25},
     {"clock", &Options::clock, 0.45, 0.45},
     {"codec", &Options::codec, 0.3, 0.3},
     {"cold_rows", &Options::cold_rows, 0.15, 0.15},
@@ -67,6 +68,7 @@ constexpr Flag kOptionFlags[] = {
     {"win_cut", &Options::win_cut, 0.2, 0},
     {"wipe", &Options::wipe, 0.25, 0.25},
     {"witness", &Options::witness, 0.2, 0},
+    {"zones", &Options::zones, 0.15, 0.3},
 };
 
 // Draws each value from the stream of its own name.
@@ -140,6 +142,11 @@ void draw_network(Options& o, const OptionDraws& draw) {
   o.delay_max = o.delay_min + draw.one_of<Micros>("delay_max", {50, 1'000, 5'000, 20'000});
   o.slow = draw.one_of("slow", {0.0, 0.0, 0.01, 0.1});
   o.slow_max = draw.one_of<Micros>("slow_max", {50, 300, 1'000}) * kMillisecond;
+  o.sites = draw.one_of("sites", {2, 2, 3});
+  o.link_bytes_per_second =
+      draw.one_of<std::uint64_t>("link_bytes_per_second", {125'000, 1'250'000, 12'500'000});
+  o.link_delay = draw.one_of<Micros>("link_delay", {0, 2, 10}) * kMillisecond;
+  if (draw.chance("some without a zone", 0.2)) o.zoned_machines = o.nodes - 1;
   // Over TCP nothing is lost or doubled inside a connection; the machines must bear it all the
   // same.
   if (o.ordered) return;
@@ -263,6 +270,10 @@ std::string to_text(const Options& o) {
   number("loss", o.loss);
   number("duplicates", o.duplicates);
   number("replays", o.replays);
+  if (o.capacity || o.zones) number("sites", o.sites);
+  if (o.capacity) number("link_bytes_per_second", o.link_bytes_per_second);
+  if (o.capacity) number("link_delay", o.link_delay);
+  if (o.zones) number("zoned_machines", std::min(o.zoned_machines, o.nodes + o.spares));
   number("turn_max", o.turn_max);
   number("sync_min", o.sync_min);
   number("sync_max", o.sync_max);

@@ -50,6 +50,15 @@ struct Options {
   bool ordered = true;  // as over one TCP connection
   bool codec = false;   // every message goes through its bytes
   bool late = false;    // messages of closed connections may still arrive
+  // The machines are dealt over the sites in turn. With `capacity`, each pair of sites has one
+  // link.
+  int sites = 2;
+  bool capacity = false;
+  std::uint64_t link_bytes_per_second = 1'000'000;
+  Micros link_delay = 0;  // one way, in addition to the other delays
+  bool zones = false;     // each site is a zone, for the first `zoned_machines`
+  int zoned_machines = INT32_MAX;
+  int site_of(int machine) const { return machine % sites; }
 
   // Process: what one turn takes of each source (a peer, the clients, the disk) at most; 0: all
   std::size_t turn_max = 0;
@@ -128,6 +137,7 @@ struct Options {
   bool win_cut = false;      // CP: a leader is cut off when it has won
   bool fence_crash = false;  // CP: a member dies when it has read that a keyspace is fenced
 
+  bool low_request_limits = true;  // on every second node; only scenarios clear it
   Consistency consistency = {};  // as serve --consistency; only scenarios set it
 
   double tick_drift = 0;  // of each node's ticks, at most this share fast or slow

@@ -46,9 +46,10 @@ int QuotaCheck::any_member() {
 
 Reply QuotaCheck::ask(int node, RequestBody body) {
   auto answer = std::make_shared<std::optional<Reply>>();
-  cluster_.clients.ask(kFiller, node, request_of(std::move(body)), kSecond,
+  const Micros timeout = kSecond + cluster_.net->transfer_bound(cluster_.nodes.size() * kValueBytes, 0);
+  cluster_.clients.ask(kFiller, node, request_of(std::move(body)), timeout,
                        [answer](const Asked& asked) { *answer = asked.reply; });
-  cluster_.within(2 * kSecond, [&] { return answer->has_value(); });
+  cluster_.within(timeout + kSecond, [&] { return answer->has_value(); });
   return answer->value_or(Reply{});
 }
 
@@ -61,7 +62,7 @@ Micros QuotaCheck::patience() const {
     changes = std::max(changes, node->machine()->cp_engine()->revision().value);
   }
   const auto slices = static_cast<Micros>(changes / cluster_.options.sweep_changes);
-  return kWithin + slices * 4 * cluster_.options.checkpoint_max;
+  return kWithin + slices * 4 * cluster_.options.checkpoint_max + cluster_.copy_time();
 }
 
 bool QuotaCheck::ask_until(int node, const RequestBody& body,

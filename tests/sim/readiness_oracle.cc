@@ -156,7 +156,8 @@ void ReadinessOracle::check_progress(const SimNode& node, Process& process, bool
     return process.waits_since.reset();
   }
   if (!process.waits_since) process.waits_since = now;
-  if (now - *process.waits_since > kBacklogPatience) {
+  if (now - *process.waits_since > kBacklogPatience &&
+      now - *process.waits_since > kBacklogPatience + cluster_.copy_time()) {
     cluster_.world.fail("a backlog ends", node.machine()->assess().problem);
   }
 }

@@ -2,7 +2,7 @@
 //
 //   backlog    A node that has started, or has had no link for a second, is ready only if it holds
 //              the writes that a peer had when the two connected.
-//   progress   Without faults, the wait for a backlog ends.
+//   progress   Without faults, the wait for a backlog ends. A slow link adds the time of its bytes.
 //   steady     A node that stays connected to a majority does not wait for a backlog.
 //   level      At the default level `quorum` or `all`, a node without a majority is unready.
 //

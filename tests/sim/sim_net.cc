@@ -1,6 +1,7 @@
 #include "tests/sim/sim_net.h"
 
 #include <algorithm>
+#include <functional>
 
 #include "core/util/limits.h"
 
@@ -37,12 +38,55 @@ SimNet::SimNet(World& world, const Options& options, Counters& counters,
       options_(options),
       counters_(counters),
       ends_(ports.size()),
-      ways_(ports.size() * ports.size()) {}
+      ways_(ports.size() * ports.size()),
+      shaped_(world.time(), std::bind_front(&SimNet::fly, this)) {
+  if (options.capacity) set_capacity(options.link_bytes_per_second, options.link_delay);
+}
+
+void SimNet::set_capacity(std::uint64_t bytes_per_second, Micros delay) {
+  options_.link_bytes_per_second = bytes_per_second;
+  options_.link_delay = delay;
+  const int nodes = static_cast<int>(ends_.size());
+  for (int from = 0; from < nodes; ++from) {
+    for (int to = 0; to < nodes; ++to) {
+      const int near = options_.site_of(from), far = options_.site_of(to);
+      if (near == far) continue;
+      shaped_.set_shape(from, to, {bytes_per_second, delay, near * nodes + far, !options_.upgrade});
+    }
+  }
+}
+
+void SimNet::speed_up_links() {
+  constexpr std::uint64_t kTenMegabits = 1'250'000;
+  if (options_.capacity && options_.link_bytes_per_second < kTenMegabits) {
+    set_capacity(kTenMegabits, options_.link_delay);
+  }
+}
+
+Micros SimNet::transfer_bound(std::uint64_t bytes, std::uint64_t round_trips) const {
+  if (!options_.capacity) return 0;
+  return static_cast<Micros>(bytes * kSecond / options_.link_bytes_per_second) * 3 / 2 +
+         2 * options_.link_delay * static_cast<Micros>(round_trips);
+}
+
+// A transfer may take a second and 20 round trips to reach its speed. From then on it keeps its
+// link at least half full in one direction, so it ends within twice the time of the bytes
+// that share the link.
+void SimNet::check_backlog(int from, int to) {
+  const ShapedLinks::Backlog backlog = shaped_.backlog(from, to);
+  if (backlog.age == 0) return;
+  counters_.add("message behind a transfer");
+  if (backlog.age > 2 * backlog.busy + kSecond + 40 * options_.link_delay) {
+    world_.fail("every transfer ends", "data has waited " + seconds_text(backlog.age) +
+                                           " for a link that was busy for " +
+                                           seconds_text(backlog.busy));
+  }
+}
 
 Micros SimNet::dial_time(int a, int b) {
   const Micros longest = connection(a, b) == 0 ? 5 * kMillisecond : kRedialInterval;
   const Micros wait = world_.rng.network.between(0, longest);
-  return wait + 2 * delay();
+  return wait + 2 * delay() + (shaped_.is_shaped(a, b) ? 2 * options_.link_delay : 0);
 }
 
 Micros SimNet::silence_timeout() { return kElectionTimeout + world_.rng.network.between(0, kTick); }
@@ -52,6 +96,7 @@ std::optional<Micros> SimNet::death_delay(bool abruptly) {
 }
 
 void SimNet::link_changed(int a, int b, bool up) {
+  shaped_.close(a, b);
   if (up) way(a, b).last_arrival = way(b, a).last_arrival = world_.now();
   world_.note(up ? Kind::kLinkUp : Kind::kLinkDown, static_cast<std::uint64_t>(a),
               static_cast<std::uint64_t>(b));
@@ -60,6 +105,7 @@ void SimNet::link_changed(int a, int b, bool up) {
 
 void SimNet::restarted(int node) {
   ++ends_[static_cast<std::size_t>(node)].life;
+  for (int peer = 0; peer < std::ssize(ends_); ++peer) shaped_.close(node, peer);
   started(node);
 }
 
@@ -130,6 +176,14 @@ void SimNet::send(int from, int to, node::PeerMessage message) {
     if (!again) return world_.fail("codec", again.error().context);
     message = std::move(*again);
   }
+  if (!shaped_.is_shaped(from, to)) return fly(from, to, std::move(message));
+  check_backlog(from, to);
+  shaped_.send(from, to, message);
+}
+
+void SimNet::fly(int from, int to, node::PeerMessage message) {
+  Rng& rng = world_.rng.network;
+  const auto a = static_cast<std::uint64_t>(from), b = static_cast<std::uint64_t>(to);
   const Flight flight{from, to, connection(from, to), ends_[b].life, ends_[a].member};
   if (rng.chance(options_.replays)) {
     Flight again = flight;

@@ -7,12 +7,15 @@
 //   block    one direction of one pair swallows everything; blocks of several faults overlap
 //   hole     around a node, messages above kHoleBytes are lost. If the hole `breaks`, so is all
 //            that follows, as in TCP, until the connection has been silent for E and is redialled
+//   capacity a message between two sites first passes the transport's channel and the one link
+//            between them (sim/shaped_links.h). The capacity remains after calm().
 #pragma once
 
 #include <optional>
 #include <vector>
 
 #include "sim/network.h"
+#include "sim/shaped_links.h"
 #include "tests/sim/counters.h"
 #include "tests/sim/options.h"
 #include "tests/sim/world.h"
@@ -25,6 +28,13 @@ class SimNet final : public Network {
 
   void send(int from, int to, node::PeerMessage message);
 
+  // The links between the sites of Options::sites.
+  ShapedLinks& shaped() { return shaped_; }
+  // The time in which a link must carry `bytes`: one and a half times its least. 0 without a
+  // capacity.
+  Micros transfer_bound(std::uint64_t bytes, std::uint64_t round_trips) const;
+  void set_capacity(std::uint64_t bytes_per_second, Micros delay);
+
   // Messages to an earlier process of the node do not arrive.
   void restarted(int node);
   // Its member is another one now: what the old one said does not arrive any more.
@@ -36,6 +46,8 @@ class SimNet final : public Network {
   // Every message that was sent before calm() has arrived or is lost.
   bool has_drained() const { return drained_at_ && world_.now() > *drained_at_; }
   // What is under way for a second time arrives no more: it could change what all agree on by now.
+  // The clients and heartbeats of a schedule can exceed 1 Mbit/s, and no backlog would then end.
+  void speed_up_links();
   void end_replays() { replays_ended_ = true; }
 
   // Returns true to drop a message. It sees those that are not lost otherwise.
@@ -67,6 +79,8 @@ class SimNet final : public Network {
     std::uint64_t connection, receiver_life, sender;
     bool replayed = false;
   };
+  void check_backlog(int from, int to);
+  void fly(int from, int to, node::PeerMessage message);
   void arrive(Flight flight, node::PeerMessage message);
 
   World& world_;
@@ -76,6 +90,7 @@ class SimNet final : public Network {
   bool replays_ended_ = false;
   std::vector<End> ends_;
   std::vector<Way> ways_;
+  ShapedLinks shaped_;
 };
 
 }  // namespace capstan::sim

@@ -167,13 +167,16 @@ void SimNode::tune_engine(EngineConfig& config) const {
   config.sync_slice_bytes = options_.sync_slice_bytes;
   config.watch_all_max = options_.watch_all_max;
   config.push_all_max = options_.push_all_max;
+  if (options_.zones && number() < options_.zoned_machines) {
+    config.zone = "zone" + std::to_string(options_.site_of(number()));
+  }
   config.watches = options_.watches;
   config.log_window_bytes = options_.log_window_bytes;
   config.sweep_changes = options_.sweep_changes;
   config.range_slice_keys = options_.range_slice_keys;
   config.compare_interval = options_.compare_interval;
   if (number() < options_.quotas) config.quota_bytes = kSimQuotaBytes;
-  if (number() % 2 == 0) config.request_limits = kSimRequestLimits;
+  if (number() % 2 == 0 && options_.low_request_limits) config.request_limits = kSimRequestLimits;
   config.auto_compaction = options_.auto_compaction;
   if (number() % 2 == 1) config.key_cache_bytes = 2048;  // the other members must agree with these
   if (world_.seed() % 5 == 0) {
@@ -776,12 +779,26 @@ void SimNode::link_down(int peer) {
       peer);
 }
 
+std::optional<int> SimNode::link_to(MemberId peer) const {
+  const auto link =
+      std::ranges::find_if(links_, [peer](const auto& each) { return each.second.member == peer; });
+  return link != links_.end() ? std::optional(link->first) : std::nullopt;
+}
+
 void SimNode::send(MemberId to, node::PeerMessage message) {
-  const auto link = std::ranges::find_if(links_, [to](const auto& each) {
-    return each.second.member == to;
-  });
-  if (link != links_.end()) return net_->send(number(), link->first, std::move(message));
+  if (const auto link = link_to(to)) return net_->send(number(), *link, std::move(message));
   counters_.add("message without link");
 }
+
+StreamState SimNode::stream(MemberId peer, StreamId id) const {
+  const auto link = link_to(peer);
+  return link ? net_->shaped().stream(number(), *link, id) : StreamState();
+}
+
+void SimNode::cancel(MemberId peer, StreamId id) {
+  if (const auto link = link_to(peer)) net_->shaped().cancel(number(), *link, id);
+}
+
+InboundTraffic SimNode::inbound() const { return net_->shaped().inbound(number()); }
 
 }  // namespace capstan::sim

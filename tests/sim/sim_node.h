@@ -161,7 +161,11 @@ class SimNode final : public Node {
   void link_up(int peer) override;
   void link_down(int peer) override;
   // PeerSender
+  std::optional<int> link_to(MemberId peer) const;
   void send(MemberId to, node::PeerMessage message) override;
+  StreamState stream(MemberId peer, StreamId id) const override;
+  void cancel(MemberId peer, StreamId id) override;
+  InboundTraffic inbound() const override;
 
  private:
   SimMember& self() const { return members_[static_cast<std::size_t>(number())]; }

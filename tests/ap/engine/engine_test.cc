@@ -338,6 +338,9 @@ TEST_CASE("ap engine: writes wait for a disk that is slower, and memory has a bo
     }
     const auto before = world.status(1).peers[0].lacks;
     CHECK(before > 0);
+    // The memtable's room is released over time, so a first write may still fit.
+    world.run(20 * kSecondTicks);
+    while (write(0)) world.run(1);
     for (int pending_mib = 0; pending_mib < 32; ++pending_mib) write(0);
     world.run(5 * kSecondTicks);
     CHECK(world.put(0, "refused", "v").reason == Reason::kOverloaded);

@@ -51,13 +51,14 @@ struct Parts {
   Table table{base};
   Journal journal;
   PeerTable peers;
+  Zones zones{options, peers};
   CausalState causal;
   CellStore cells{table, journal};
   DeltaBuffer buffer;
   ProvisionalWrites provisional;
   ExposedWrites exposed{provisional};
   Stability stability{journal, peers, causal, cells};
-  Pusher pusher{options, journal, exposed};
+  Pusher pusher{options, journal, exposed, zones};
   LocalWriter writer{options, journal, peers, causal, cells, provisional, exposed, pusher};
   StaleWrites stale{journal, causal, cells, exposed, stability, writer};
   ExpirySealer sealer{options, causal, cells, stability, writer};
@@ -118,11 +119,18 @@ TEST_CASE_FIXTURE(Parts, "ap CellStore, KeyListing: derived state follows the ce
 TEST_CASE_FIXTURE(Parts, "ap DeltaBuffer, RemoteApplier: an early delta waits for its turn") {
   applier.receive(kPeer, remote_put(2, "b"));
   for (int i = 0; i < 4; ++i) buffer.tick();
-  CHECK(buffer.overdue_senders() == std::vector{kPeer});
+  const auto nothing = [](const VersionVector&) { return false; };
+  CHECK(buffer.overdue_senders(nothing) == std::vector{kPeer});
+  CHECK(buffer.reach(kRemote, {0}).ends_at_gap);
+  CHECK(buffer.reach(kRemote, {1}).last == Sequence{2});
+  CHECK(buffer
+            .overdue_senders(
+                [](const VersionVector& needed) { return needed == VersionVector{{kRemote, {1}}}; })
+            .empty());
   CHECK(!cells.load("b"));
   applier.receive(kPeer, remote_put(1, "a"));
   CHECK(cells.load("b"));
-  CHECK(buffer.overdue_senders().empty());
+  CHECK(buffer.overdue_senders(nothing).empty());
 }
 
 TEST_CASE_FIXTURE(Parts, "ap ExposedWrites, TimestampRepair, Pusher: an old write is rewritten") {
@@ -168,7 +176,7 @@ TEST_CASE_FIXTURE(Parts, "ap SyncClient, SyncServer: a sync brings the missing c
   other.writer.write("a", "v", {});
   SyncServer server(options, rng, other.journal, other.causal, other.cells, other.exposed,
                     other.stability, other.writer, other.stage);
-  SyncClient client(options, rng, journal, peers, causal, cells, writer, applier, stage);
+  SyncClient client(options, rng, journal, peers, causal, cells, writer, applier, stage, zones);
   client.add_peer(kPeer);
   client.reconnected(kPeer);
   peers.correct_vector(kPeer, other.causal.vector());

@@ -11,7 +11,16 @@ namespace capstan::test {
 struct CpCluster::Node final : cp::Sender {
   Node(CpCluster& cluster, int number) : cluster(cluster), number(number) {}
   void send(MemberId to, cp::Message message) override {
-    cluster.packets_.push_back({number, static_cast<int>(to.value), std::move(message)});
+    const auto peer = static_cast<int>(to.value);
+    if (cluster.transport && cluster.transport->take(number, peer, message)) return;
+    cluster.packets_.push_back({number, peer, std::move(message)});
+  }
+  StreamState stream(MemberId peer, StreamId id) const override {
+    if (!cluster.transport) return {};
+    return cluster.transport->stream(number, static_cast<int>(peer.value), id);
+  }
+  void cancel(MemberId peer, StreamId id) override {
+    if (cluster.transport) cluster.transport->cancel(number, static_cast<int>(peer.value), id);
   }
   CpCluster& cluster;
   int number;

@@ -119,6 +119,13 @@ class CpCluster {
       return (to != 0 && receiver != to) || !std::holds_alternative<Body>(message.body);
     };
   }
+  // Replaces the instant links. `take` returns true for a message that it delivers with inject().
+  struct Transport {
+    std::function<bool(int from, int to, const cp::Message&)> take;
+    std::function<StreamState(int from, int to, StreamId)> stream;
+    std::function<void(int from, int to, StreamId)> cancel;
+  };
+  std::optional<Transport> transport;
   // Messages held by a test and let go later.
   void inject(int from, int to, cp::Message message);
 

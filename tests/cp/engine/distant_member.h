@@ -1,15 +1,15 @@
-// A follower that catches up over a link with a bandwidth, a delay and a bounded queue, in virtual
-// time. The mutant tests run these scenarios too.
+// A follower that catches up over a link with a bandwidth and a delay, in virtual time.
+// The mutant tests run these scenarios too.
 #pragma once
 
-#include <algorithm>
 #include <cstddef>
 #include <cstdint>
-#include <deque>
+#include <functional>
 #include <string>
 #include <utility>
 #include <variant>
 
+#include "sim/shaped_links.h"
 #include "tests/cp/engine/cp_cluster.h"
 
 namespace capstan::test {
@@ -40,9 +40,7 @@ class DistantMember {
                      std::string(options.value_bytes, 'v'));
     missed_ = cluster.engine(leader).applied();
     if (options.needed) cluster.crash(member % 3 + 1);
-    cluster.filter = [this](int from, int to, const cp::Message& message) {
-      return carry(from, to, message);
-    };
+    if (options.one_way > 0) shape_links();
     cluster.start(member);
   }
 
@@ -50,13 +48,7 @@ class DistantMember {
     if (options_.bytes_per_write > 0) {
       cluster.put(leader, "load", std::string(options_.bytes_per_write, 'w'));
     }
-    for (Direction& way : directions_) {
-      for (; !way.packets.empty() && way.packets.front().arrives <= cluster.now() + kTick;
-           way.packets.pop_front(), ++arrived_) {
-        Packet& packet = way.packets.front();
-        cluster.inject(packet.from, packet.to, std::move(packet.message));
-      }
-    }
+    time_.run_until(cluster.now() + kTick);
     cluster.run();
   }
 
@@ -80,60 +72,45 @@ class DistantMember {
   CpCluster cluster;
   const int leader = cluster.elect();
   const int member = leader % 3 + 1;
-  Micros longest_wait = 0;  // of a message in the queue
-  int overflows = 0;
 
  private:
-  struct Packet {
-    int from, to;
-    cp::Message message;
-    Micros arrives;
-  };
-  struct Direction {
-    std::deque<Packet> packets;
-    Micros busy_until = 0;
-  };
+  sim::VirtualTime time_;
 
-  static std::size_t size_of(const cp::Message& message) {
-    std::size_t bytes = 100;
-    if (const auto* append = std::get_if<cp::Append>(&message.body)) {
-      for (const cp::Entry& entry : append->entries) bytes += entry.bytes();
-    } else if (const auto* chunk = std::get_if<cp::SnapshotChunk>(&message.body)) {
-      for (const Change& row : chunk->changes) bytes += row.key.size() + row.value->size();
+ public:
+  sim::ShapedLinks links{time_, [this](int from, int to, node::PeerMessage message) {
+                           cluster.inject(from, to, std::get<cp::Message>(std::move(message)));
+                         }};
+
+ private:
+  void shape_links() {
+    time_.stand_at(cluster.now());
+    for (int other = 1; other <= 3; ++other) {
+      if (other == member) continue;
+      links.set_shape(other, member, {options_.bytes_per_second, options_.one_way, 0});
+      links.set_shape(member, other, {options_.bytes_per_second, options_.one_way, 1});
     }
-    return bytes;
+    cluster.transport = {std::bind_front(&DistantMember::take, this),
+                         std::bind_front(&sim::ShapedLinks::stream, &links),
+                         std::bind_front(&sim::ShapedLinks::cancel, &links)};
   }
 
-  bool carry(int from, int to, const cp::Message& message) {
-    if (options_.one_way == 0 || (from != member && to != member)) return true;
-    if (arrived_ > 0) {  // injected packets precede those that the members send in the same tick
-      --arrived_;
-      return true;
-    }
-    const std::size_t bytes = size_of(message);
-    if (bytes > 1000 && options_.loses_every > 0 && ++large_ % options_.loses_every == 0) {
-      return false;
-    }
-    const auto time_for = [this](std::size_t size) {
-      return static_cast<Micros>(size * kSecond / options_.bytes_per_second);
-    };
-    Direction& way = directions_[to == member ? 0 : 1];
-    const Micros wait = std::max<Micros>(way.busy_until - cluster.now(), 0);
-    if (wait + time_for(bytes) > time_for(kPeerQueueBytesMax)) {
-      ++overflows;
-      return false;
-    }
-    longest_wait = std::max(longest_wait, wait);
-    way.busy_until = cluster.now() + wait + time_for(bytes);
-    if (!cluster.up(from) || !cluster.up(to)) return false;
-    way.packets.push_back({from, to, message, way.busy_until + options_.one_way});
-    return false;
+  static bool carries_data(const cp::Message& message) {
+    const auto* append = std::get_if<cp::Append>(&message.body);
+    return append != nullptr ? !append->entries.empty()
+                             : std::holds_alternative<cp::SnapshotChunk>(message.body);
+  }
+
+  bool take(int from, int to, const cp::Message& message) {
+    if (!links.is_shaped(from, to)) return false;
+    const bool is_lost =
+        carries_data(message) && options_.loses_every > 0 && ++large_ % options_.loses_every == 0;
+    if (!is_lost) links.send(from, to, message);
+    return true;
   }
 
   Options options_;
   Index missed_;
-  Direction directions_[2];
-  std::size_t arrived_ = 0, large_ = 0;
+  std::size_t large_ = 0;
 };
 
 // Writes continue at a fifth of the link's bandwidth while a snapshot takes several seconds.
@@ -145,15 +122,23 @@ inline const DistantMember::Options kSnapshotUnderLoad{.bytes_per_second = 1'000
 
 // Returns true if a member on a local network that the quorum needs gets 40 MB within a second.
 inline bool needed_member_is_not_paced() {
-  DistantMember local({.one_way = 0, .missed_bytes = 40'000'000, .needed = true});
+  DistantMember local(
+      {.one_way = 0, .missed_bytes = 40'000'000, .needed = true, .bytes_per_write = 10});
   return local.rate() >= 40'000'000;
+}
+
+// Likewise for any member while no client writes.
+inline bool idle_cluster_is_not_paced() {
+  return DistantMember({.one_way = 0, .missed_bytes = 40'000'000}).rate() >= 40'000'000;
 }
 
 // The member acknowledges each paced read before the next, so the retention follows closely.
 inline bool prompt_member_needs_no_snapshot() {
-  DistantMember local({.one_way = 0, .missed_bytes = 10'000'000, .value_bytes = 1'000'000});
+  DistantMember local(
+      {.one_way = 0, .missed_bytes = 10'000'000, .value_bytes = 1'000'000, .bytes_per_write = 10});
   CpDisk& disk = local.cluster.disk(local.leader);
-  if (!local.cluster.run_until([&] { return disk.retained != 0; })) return false;
+  for (int i = 0; i < 1000 && disk.retained == 0; ++i) local.tick();
+  if (disk.retained == 0) return false;
   disk.past_kept = false;
   return local.rate() > 0 && local.cluster.disk(local.member).installs == 0;
 }

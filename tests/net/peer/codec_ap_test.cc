@@ -99,6 +99,16 @@ TEST_CASE("ap codec: what no member would send is malformed") {
   Beat nobody;
   nobody.actor = {{0}, 1};
   CHECK(refused(nobody));
+  Beat zoned;
+  zoned.actor = kB;
+  zoned.zone = "eu-1";
+  zoned.sources = {{2}, {5}};
+  CHECK(!refused(zoned));
+  zoned.sources = {{5}, {2}};
+  CHECK(refused(zoned));
+  zoned.sources.clear();
+  zoned.zone = "eu 1";
+  CHECK(refused(zoned));
   CHECK(!net::decode_ap("").has_value());
   CHECK(!net::decode_ap("1234567").has_value());
   CHECK(!net::decode_ap(std::string(kFrameBytesMax + 8, '\0')).has_value());

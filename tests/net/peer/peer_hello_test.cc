@@ -46,7 +46,8 @@ TEST_CASE("hello: what is said comes back; what later versions add behind is ign
 TEST_CASE("hello: every truncation is refused, and no mutation does harm") {
   const Hello sent = hello("n1", 1);
   const std::string bytes = encode_hello(sent);
-  const std::size_t before_lifecycle = bytes.size() - 1;
+  const std::size_t before_zone = bytes.size() - 3;  // no zone, no copy, no parts
+  const std::size_t before_lifecycle = before_zone - 1;
   const std::size_t before_urls = before_lifecycle - 1;
   const std::size_t before_versions = before_urls - 10;           // two versions, wall clock
   const std::size_t before_witness = before_versions - 9;         // no name, no id
@@ -55,7 +56,7 @@ TEST_CASE("hello: every truncation is refused, and no mutation does harm") {
     CAPTURE(size);
     CHECK(decode_hello(ByteView(bytes).substr(0, size)).has_value() ==
           (size == before_members_changed || size == before_witness || size == before_versions ||
-           size == before_urls || size == before_lifecycle));
+           size == before_urls || size == before_lifecycle || size == before_zone));
   }
   Rng rng(1);
   std::size_t decoded = 0;

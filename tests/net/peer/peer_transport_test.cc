@@ -137,20 +137,51 @@ TEST_CASE("peers: without a link, or with a full queue, send() refuses and count
   CHECK(c.links(1).send(MemberId{2}, FrameKind::kCp, "again"));
 }
 
-TEST_CASE("peers: an oversized frame leaves the whole queue to other frames") {
-  Connected c(2, [](PeerOptions& with) {
-    with.queue_bytes_max = kPeerQueueBytesMax;
-    with.election_timeout = 60 * kSecond;
-  });
-  const auto send = [&](std::size_t bytes) {
-    return c.links(1).send(MemberId{2}, FrameKind::kCp, std::string(bytes, 'q'));
-  };
-  c.loop.post([&] {  // within one turn nothing leaves
-    CHECK(send(kPeerQueueBytesMax + 1));
-    CHECK(!send(kPeerQueueBytesMax + 1));
-    for (int i = 0; i < 4; ++i) CHECK(send(kPeerQueueBytesMax / 4) == (i < 3));
-  });
-  CHECK(c.until([&] { return c[2].frames.size() == 4; }));
+TEST_CASE("peers: a message of any size passes its stream, and leaves the queue to other frames") {
+  for (const ClusterVersion version : {ClusterVersion::k4, ClusterVersion::k5}) {
+    CAPTURE(version);
+    Connected c(2, [&](PeerOptions& with) {
+      with.queue_bytes_max = kPeerQueueBytesMax;
+      with.election_timeout = 60 * kSecond;
+      with.versions.supported = with.self == MemberId{1} ? ClusterVersion::k5 : version;
+    });
+    const std::string large(kPeerQueueBytesMax + 100'000, 'q');
+    const auto send = [&](const std::string& payload, std::optional<StreamId> stream) {
+      return c.links(1).send(MemberId{2}, FrameKind::kCp, payload, stream);
+    };
+    c.loop.post([&] {  // within one turn nothing leaves
+      CHECK(send(large, StreamId()));
+      CHECK(send(large, StreamId()) == (version == ClusterVersion::k4));
+      for (int i = 0; i < 4; ++i) {
+        CHECK(send(std::string(kPeerQueueBytesMax / 4, 's'), {}) == (i < 3));
+      }
+    });
+    const std::size_t count = version == ClusterVersion::k4 ? 5 : 4;
+    REQUIRE(c.until([&] { return c[2].frames.size() == count; }));
+    // The frames without a stream have overtaken all that had not left.
+    CHECK((c[2].frames.back() == "1:cp:" + large));
+    CHECK(c[2].aligned);
+    CHECK(c.frames(2, FrameKind::kCp).frames_in == count);
+    CHECK(c.frames(2, FrameKind::kCp).bytes_in == c.frames(1, FrameKind::kCp).bytes_out);
+  }
+}
+
+TEST_CASE("peers: an injected cut that drops a fragment closes the link") {
+  for (const bool at_sender : {false, true}) {
+    Connected c(2, [](PeerOptions& with) {
+      with.election_timeout = 60 * kSecond;
+      with.versions.supported = ClusterVersion::k5;
+    });
+    c.cut(at_sender ? 1 : 2, at_sender ? 2 : 1, !at_sender, at_sender, 60 * kSecond);
+    c.links(1).send(MemberId{2}, FrameKind::kCp, std::string(500'000, 'q'), StreamId());
+    REQUIRE(c.until([&] {
+      return c.links(1).counts().dropped_by_fault_out + c.links(2).counts().dropped_by_fault_in > 4;
+    }));
+    for (const std::size_t node : {1U, 2U}) c.links(node).faults().heal();
+    REQUIRE(c.until([&] { return c[2].story == "+1-1+1" && c.all_connected(); }));
+    CHECK(c[2].frames.empty());
+    CHECK(!c.links(2).stream(MemberId{1}, {}).arriving);
+  }
 }
 
 TEST_CASE("peers: the largest frame passes") {

@@ -94,6 +94,19 @@ TEST_CASE("values: every size unit is a power of 1024") {
   }
 }
 
+TEST_CASE("values: a bandwidth counts bits in powers of 1000") {
+  for (const char* rate : {"1500kbit", "1.5Mbit", "1.5 Mbit/s", " 1.5MBIT ", "1.5Mbps"}) {
+    CAPTURE(rate);
+    CHECK(bandwidth_value(rate) == 1'500'000);
+  }
+  CHECK(bandwidth_value("0") == 0);
+  CHECK(bandwidth_text(1'500'000) == "1.5 Mbit/s");
+  for (const char* bad : {"", "5", "5M", "5MB", "5MBps", "5mbps", "-1Mbit", "1Mbit2", "Mbit"}) {
+    CAPTURE(bad);
+    CHECK(!bandwidth_value(bad));
+  }
+}
+
 TEST_CASE("values: numbers and switches allow a plus sign, padding and any case") {
   CHECK(parse_flags("incr", {"--by= +5 "}).number("by") == 5);
   CHECK(!from_each_source("incr", "by", "+-5").front());

@@ -26,8 +26,8 @@ TEST_CASE("catch-up: a transfer uses half of the link at 100 ms, and keeps its q
       const Term term = distant.cluster.engine(distant.leader).raft().term();
       CHECK(distant.uses_half_of_the_link());
       CHECK((distant.cluster.disk(distant.member).installs == 1) == by_snapshot);
-      CHECK(distant.overflows == 0);
-      CHECK(distant.longest_wait < kElectionTimeout);
+      CHECK(distant.links.sent_bytes(distant.leader, distant.member) < 3 * bandwidth * 5 / 4);
+      CHECK(distant.links.take_longest_wait() < kElectionTimeout);
       CHECK(distant.cluster.engine(distant.member).raft().term() == term);
     }
   }
@@ -44,6 +44,12 @@ TEST_CASE("catch-up: a transfer finishes although messages are lost") {
 
 TEST_CASE("catch-up: a member that the quorum needs is not paced") {
   CHECK(needed_member_is_not_paced());
+}
+
+TEST_CASE("catch-up: a member on a local network is paced only while clients write") {
+  CHECK(idle_cluster_is_not_paced());
+  CHECK(DistantMember({.one_way = 0, .missed_bytes = 20'000'000, .bytes_per_write = 10}).rate() <
+        20'000'000);
 }
 
 TEST_CASE("catch-up: the leader keeps its office while commits wait for a snapshot") {
@@ -72,7 +78,7 @@ TEST_CASE("retention: one snapshot is enough while writes continue, and then the
   DistantMember distant(kSnapshotUnderLoad);
   CHECK(distant.needs_one_snapshot());
   CHECK(!reports(distant, "cannot keep"));
-  distant.cluster.filter = {};
+  distant.cluster.transport.reset();
   CHECK(distant.cluster.run_until(
       [&] { return distant.cluster.disk(distant.leader).retained == 0; }));
 }
@@ -89,7 +95,7 @@ TEST_CASE("retention: the limit is reported until the member has caught up") {
   for (int i = 0; i < 250; ++i) distant.tick();
   CHECK(reports(distant, "exceeds the limit"));
   CHECK(distant.cluster.disk(distant.leader).retained == 0);
-  distant.cluster.filter = {};
+  distant.cluster.transport.reset();
   CHECK(distant.cluster.run_until([&] { return !reports(distant, "cannot keep"); }));
   CHECK(distant.cluster.run_until([&] { return same_state(distant.cluster); }));
 }
