@@ -60,11 +60,13 @@ complains() { # host: of whatever it is; a way may be so slow that it is none
 follows() { ! leads "$1"; }
 is_clean() { ! complains "$1"; }
 # A node waits for its disk while it stores its lifecycle record, and answers no request meanwhile.
-# The records of a new cluster stop changing when they agree. Their first 9 bytes differ by node.
+# The records of a new cluster stop changing when they agree. Their first 9 bytes differ by node,
+# and so does the order of their rosters.
+record() { od -An -v -tx1 -w1 -j9 "$work/cp-n$1/lifecycle" | sort; }
 founded() {
   for i in $hosts; do
     at "$i" curl -sf -m 1 "http://$(address "$i"):2379/readyz" &&
-      cmp -s -i 9 "$work/cp-n1/lifecycle" "$work/cp-n$i/lifecycle" || return 1
+      [ "$(record 1)" = "$(record "$i")" ] || return 1
   done
 }
 noticed() { not_ready "$alone" && complains "$alone"; }
