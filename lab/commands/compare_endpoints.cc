@@ -64,6 +64,8 @@ std::optional<node::UsageError> check_deployable(const DeployedOptions& options,
                                                  const Workload& workload,
                                                  const PlanOptions& plan) {
   using node::UsageError;
+  if (plan.links.bits_per_second > 0)
+    return UsageError{"a deployed cluster has its own links; omit --bandwidth."};
   if (plan.links.longest() > 0)
     return UsageError{
         "a deployed cluster has its own round-trip times; use --rtt=0 to run without simulated "

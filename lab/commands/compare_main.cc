@@ -143,7 +143,7 @@ CompareAttempt compare_builtin_load(const CompareSettings& settings, std::FILE* 
       plan.mixed ? nodes + " nodes with CP and AP keyspaces"
                  : nodes + " CP + " + nodes + (plan.against_etcd ? " etcd" : " AP") + " nodes";
   print(story, "compare    " + who + ", seed " + std::to_string(plan.seed) + ", " + how + '\n');
-  if (plan.links.longest() > 0) print(story, "network    " + links_text(plan.links) + '\n');
+  if (plan.links.is_simulated()) print(story, "network    " + links_text(plan.links) + '\n');
   const auto record = record_comparison(plan, story);
   if (!record) return std::unexpected(record.error());
   const Figures figures = figures_of(*record);

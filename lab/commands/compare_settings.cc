@@ -42,6 +42,7 @@ constexpr Option kCompareOptions[] = {
     {"duration", OptionKind::kDuration, "TIME", "", "s",
      "length of the load (default: 14s); faults move in proportion"},
     {"rtt", OptionKind::kDuration, "TIME", "", "ms", "round-trip time between nodes, up to 500ms"},
+    {"bandwidth", OptionKind::kText, "RATE", "", "", "limit of each link, such as 1Mbit"},
     {"sweep", OptionKind::kText, "NAME[=VALUES]", "", "",
      "plot over rtt, partition (its length), skew or nodes", "", false, node::kAnyCase},
     {"seeds", OptionKind::kNumber, "N", "3", "",
@@ -134,6 +135,9 @@ FlagError read_plan_flags(const node::Parsed& flags, PlanOptions& plan) {
   plan.zipf = flags.on("zipf");
   plan.mixed = flags.on("mixed");
   if (flags.has("rtt")) plan.links.rtt = flags.micros("rtt");
+  const node::Checked<std::int64_t> bandwidth = bandwidth_flag(flags);
+  if (!bandwidth) return bandwidth.error();
+  plan.links.bits_per_second = *bandwidth;
   if (time_outside("deadline", kDeadlineMin, kDeadlineMax))
     return flags.invalid("deadline", "10ms to 60s");
   if ((flags.has("sweep") || flags.has("levels") || flags.has("replay")) && !flags.has("net") &&
@@ -153,6 +157,7 @@ FlagError check_exclusive_flags(const node::Parsed& flags) {
       {"levels", "against"},
       {"routing=pinned", "reach"},
       {"against", "rtt"},
+      {"against", "bandwidth"},
       {"against", "sweep=rtt"},
       {"sweep", "history"},
       {"sweep", "accept"},
@@ -284,6 +289,7 @@ void stretch_experiment(Experiment& experiment, Micros duration) {
 void merge_workload(const node::Parsed& flags, Workload workload, Experiment& experiment) {
   PlanOptions& plan = experiment.plan;
   if (!flags.has("nodes")) plan.nodes = workload.nodes.value_or(plan.nodes);
+  workload.links.bits_per_second = plan.links.bits_per_second;
   if (!flags.has("rtt")) plan.links = workload.links;
   if (flags.has("rate") || !workload.rate) workload.rate = plan.writes_per_second;
   for (Dataset& data : workload.data) {
@@ -467,7 +473,8 @@ FlagError complete_experiment(const node::Parsed& flags, const std::optional<Swe
   const Micros time =
       sweep ? std::llround(value * static_cast<double>(sweep->axis.unit_micros)) : 0;
   if (varies(SweepParameter::kNodes)) plan.nodes = static_cast<std::uint32_t>(value);
-  if (varies(SweepParameter::kRtt)) plan.links = {.rtt = time};
+  if (varies(SweepParameter::kRtt))
+    plan.links = {.rtt = time, .bits_per_second = plan.links.bits_per_second};
   if (varies(SweepParameter::kSkew)) set_key_skew(experiment, value);
   if (auto error = read_fault_flags(flags, plan)) return error;
   if (const auto message = contradiction(plan)) return flag_conflict(flags, *message);
@@ -477,7 +484,7 @@ FlagError complete_experiment(const node::Parsed& flags, const std::optional<Swe
   }
   // These runs are comparable only if the same node leads.
   if (sweep || experiment.workload || plan.against_etcd || plan.fault == Fault::kNone ||
-      flags.has("rtt"))
+      flags.has("rtt") || flags.has("bandwidth"))
     plan.leader = plan.leader.value_or(plan.links.best_leader(plan.nodes));
   if (plan.net == Network::kDeployed && !plan.needs_leader) plan.leader.reset();
   if (auto error = choose_leader(flags, experiment)) return error;
@@ -531,6 +538,8 @@ std::string output_name(const node::Parsed& flags, const CompareSettings& settin
   if (flags.has("cut") && (workload || plan.sides != first_alone(plan.nodes)))
     name += '-' + cut_text(plan.sides, "_");
   if (flags.has("rtt")) name += "-rtt" + flag_duration(plan.links.rtt);
+  if (plan.links.bits_per_second > 0)
+    name += '-' + std::to_string(plan.links.bits_per_second / 1000) + "kbit";
   if (flags.has("leader")) name += "-leader-" + flags.text("leader");
   if (flags.on("zipf")) name += "-zipf";
   if (plan.durability != Durability::kSync) name += "-durability-" + flags.text("durability");

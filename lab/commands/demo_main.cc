@@ -24,6 +24,7 @@ constexpr Option kDemoOptions[] = {
      "requests per second per node, to keys under load/; 0: off"},
     {"nodes", OptionKind::kNumber, "N", "3", "", "nodes per cluster, 2 to 7"},
     {"rtt", OptionKind::kDuration, "TIME", "", "ms", "round-trip time between nodes, up to 500ms"},
+    {"bandwidth", OptionKind::kText, "RATE", "", "", "limit of each link, such as 1Mbit"},
     {"keep-going", OptionKind::kSwitch, "", "", "", "continue after a piped command fails"},
 };
 
@@ -66,10 +67,12 @@ int demo_command(const node::Invocation& call, const node::Parsed& flags) {
   if (rtt < 0 || rtt > kRttMax) {
     return call.fail(flags.invalid("rtt", "0ms to " + flag_duration(kRttMax)).sentence);
   }
+  const node::Checked<std::int64_t> bandwidth = bandwidth_flag(flags);
+  if (!bandwidth) return call.fail(bandwidth.error().sentence);
   if (!flags.words.empty()) return call.fail(unexpected_argument(flags));
   StageOptions options{.per_second = static_cast<std::uint32_t>(flags.number("load")),
                        .nodes = static_cast<std::uint32_t>(flags.number("nodes")),
-                       .links = {.rtt = rtt}};
+                       .links = {.rtt = rtt, .bits_per_second = *bandwidth}};
   const auto stage = start_stage(call, options);
   if (!stage) return stage.error();
   greet(**stage, options.lab_token);
@@ -116,7 +119,7 @@ The prompt accepts every capstan command and the following:
   quit
 
 Killed nodes restart after a few seconds. Commands can also be piped in.
-The delays of --rtt return just after a heal or a restart.
+--rtt and --bandwidth outlast a heal and a restart.
 )"};
 
 }  // namespace capstan::lab

@@ -19,7 +19,7 @@ StageLinks::StageLinks(net::Loop& loop, const Cluster& cluster, const ClusterOpt
       timer_(loop) {}
 
 void StageLinks::start() {
-  if (links_.longest() == 0) return;
+  if (!links_.is_simulated()) return;
   timer_.every(kLinkPollInterval, [this] {
     for (std::uint32_t node = 0; node < cluster_.size(); ++node) poll(node);
   });
@@ -41,6 +41,18 @@ void StageLinks::restore(std::uint32_t node, const std::vector<net::LabFault>& a
     const auto delays_peer = [&](const net::LabFault& fault) {
       return fault.peer == name && fault.delay > 0;
     };
+    const auto limits_peer = [&](const net::LabFault& fault) {
+      return fault.peer == name && fault.bits_per_second > 0;
+    };
+    if (links_.bits_per_second > 0 && peer != node && std::ranges::none_of(active, limits_peer)) {
+      post(node,
+           {.kind = net::LabCommand::Kind::kBandwidth,
+            .to = {name},
+            .for_micros = kLinkDelayDuration,
+            .bits_per_second = links_.bits_per_second,
+            .outlasts_heal = true},
+           [](const Result<net::HttpResponse>&) {});
+    }
     if (delay == 0 || std::ranges::any_of(active, delays_peer)) continue;
     post(node,
          {.kind = net::LabCommand::Kind::kDelay,

@@ -1,7 +1,7 @@
-// Keeps the link latencies of a demo cluster in force. A heal from any client and a restart remove
-// them from a node, so it polls the nodes. Loop thread only.
+// Keeps the latencies and the bandwidth limit of a demo cluster in force. A restart removes them
+// from a node, and a heal removes the latencies, so it polls the nodes. Loop thread only.
 //
-// Invariant: it delays only a link that has no delay, so it never replaces one from `lab delay`.
+// Invariant: it never replaces a setting from `lab delay` or `lab bandwidth`.
 #pragma once
 
 #include <cstdint>

@@ -12,6 +12,7 @@
 #include "lab/report/report_page.h"
 #include "lab/report/report_plots.h"
 #include "lab/report/scorecard.h"
+#include "node/config/option_values.h"
 
 namespace capstan::lab {
 namespace {
@@ -39,6 +40,8 @@ std::string plan_sentence(const RunRecord& record) {
     network = (plan.links.regions.empty() ? " Round trip: " : " Longest round trip: ") +
               report_latency_text(rtt) + '.';
   }
+  if (plan.links.bits_per_second > 0)
+    network += " Bandwidth per link: " + node::bandwidth_text(plan.links.bits_per_second) + '.';
   if (plan.net == Network::kVirtual) network += " Times are simulated.";
   return "Seed " + std::to_string(plan.seed) + ": " + nodes + ". Each node received " +
          std::to_string(plan.writes_per_second) + " writes/s and " +

@@ -297,6 +297,7 @@ Json workload_plan_json(const Workload& workload, const PlanOptions& plan) {
               {"timeout_us", workload.client.timeout_on(plan.links)}}},
             {"election_timeout_us", plan.links.election_timeout()},
             {"regions", plan.links.regions}};
+  json["bits_per_second"] = plan.links.bits_per_second;
   json["leader_region"] = plan.leader ? plan.links.region_of(*plan.leader) : "";
   json["client"]["users"] = workload.users_on(plan);
   json["client"]["staleness_us"] = workload.client.staleness;
@@ -348,6 +349,7 @@ std::string report_json(const RunRecord& record, const Figures& figures) {
                     {"initial_value", initial_stock(plan)},
                     {"skew", plan.zipf ? plan.skew : 0.0},
                     {"rtt_us", plan.links.rtt},
+                    {"bits_per_second", plan.links.bits_per_second},
                     {"durability", capstan::to_text(plan.durability)}}},
                   {"warnings", figures.warnings},
                   {"cut_was_real", to_text(figures.cut_was_real)},

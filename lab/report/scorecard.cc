@@ -5,6 +5,7 @@
 #include "lab/report/figure_table.h"
 #include "lab/report/formatted.h"
 #include "lab/run/client_transport.h"
+#include "node/config/option_values.h"
 
 namespace capstan::lab {
 namespace {
@@ -428,6 +429,8 @@ std::string score_title(const RunRecord& record) {
     title += fault_heading(faults.front()) + " for " +
              formatted("%.1f s", in_seconds(plan.heal_at - plan.cut_at));
   }
+  if (plan.links.bits_per_second > 0)
+    title += ", " + node::bandwidth_text(plan.links.bits_per_second);
   if (record.plan.links.longest() == 0) return title;
   return title + formatted(", RTT %g ms", in_millis(record.plan.links.longest()));
 }

@@ -12,6 +12,7 @@
 #include "lab/report/workload_layout.h"
 #include "lab/report/workload_search.h"
 #include "node/config/addresses.h"
+#include "node/config/option_values.h"
 #include "node/config/options.h"
 #include "node/config/terminal.h"
 
@@ -324,7 +325,10 @@ std::vector<Headline> workload_headlines(const WorkloadReport& report) {
 }  // namespace
 
 std::string links_text(const LinkLatency& links) {
-  return (links.regions.empty() ? "round-trip time " : "round-trip times up to ") +
+  std::string rate = node::bandwidth_text(links.bits_per_second) + " per link";
+  if (links.longest() == 0 && links.bits_per_second > 0) return rate;
+  return (links.bits_per_second > 0 ? rate + ", " : "") +
+         (links.regions.empty() ? "round-trip time " : "round-trip times up to ") +
          flag_duration(links.longest()) + ", election timeout " +
          flag_duration(links.election_timeout());
 }
@@ -334,7 +338,7 @@ std::vector<std::string> workload_setup(const Workload& workload, const PlanOpti
                                  std::to_string(workload.users_on(plan)) + " users, " +
                                  std::to_string(*workload.rate) + " operations/s per node for " +
                                  flag_duration(plan.load_end)};
-  if (plan.links.longest() > 0) lines.push_back(links_text(plan.links));
+  if (plan.links.is_simulated()) lines.push_back(links_text(plan.links));
   if (plan.leader) {
     const std::string region = plan.links.region_of(*plan.leader);
     lines.push_back("CP leader " + node_name(*plan.leader) +

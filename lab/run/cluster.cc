@@ -44,6 +44,13 @@ std::vector<net::LabCommand> link_delays(const ClusterOptions& options, std::uin
   std::vector<net::LabCommand> commands;
   for (std::uint32_t peer = 0; peer < options.nodes; ++peer) {
     const Micros delay = options.links.between(node, peer) / 2;
+    if (options.links.bits_per_second > 0 && peer != node) {
+      commands.push_back({.kind = net::LabCommand::Kind::kBandwidth,
+                          .to = {node_name(peer)},
+                          .for_micros = kWholeRun,
+                          .bits_per_second = options.links.bits_per_second,
+                          .outlasts_heal = true});
+    }
     if (delay == 0) continue;
     commands.push_back({.kind = net::LabCommand::Kind::kDelay,
                         .to = {node_name(peer)},

@@ -11,6 +11,7 @@
 #include "datatypes/data_command.h"
 #include "lab/check/additions.h"
 #include "lab/run/incident_fields.h"
+#include "net/peer/faults.h"
 
 namespace capstan::lab {
 namespace {
@@ -57,6 +58,11 @@ PlanOptions recorded_plan(IncidentFields& fields) {
   // Release 0.1.0 does not write these.
   if (plan.zipf && fields.has("skew")) plan.skew = fields.non_negative("skew");
   if (fields.has("rtt_us")) plan.links.rtt = fields.integer("rtt_us", 0, kRttMax);
+  if (fields.has("bits_per_second") &&
+      fields.integer("bits_per_second", 0, net::kBandwidthMax) != 0) {
+    plan.links.bits_per_second =
+        fields.integer("bits_per_second", net::kBandwidthMin, net::kBandwidthMax);
+  }
   if (fields.has("durability")) {
     plan.durability = static_cast<Durability>(fields.choice("durability", kDurabilityWords));
   }

@@ -1,5 +1,5 @@
-// Round-trip times between the nodes of a cluster. Each direction takes half of the round trip.
-// Clients are always next to their node.
+// Round-trip times and the bandwidth between the nodes of a cluster. Each direction takes half of
+// the round trip. Clients are always next to their node.
 #pragma once
 
 #include <algorithm>
@@ -23,6 +23,7 @@ struct LinkLatency {
   // Nodes are dealt over the regions in turn: n1 is in the first, n2 in the second, and so on.
   std::vector<std::string> regions = {};
   std::vector<std::vector<Micros>> matrix = {};  // symmetric, indexed by region
+  std::int64_t bits_per_second = 0;              // of each link in each direction; 0: no limit
   friend bool operator==(const LinkLatency&, const LinkLatency&) = default;
 
   std::string region_of(std::uint32_t node) const {
@@ -55,6 +56,10 @@ struct LinkLatency {
     Micros most = rtt;
     for (const auto& row : matrix) most = std::max(most, std::ranges::max(row));
     return most;
+  }
+  bool is_simulated() const { return longest() > 0 || bits_per_second > 0; }
+  Micros transfer_time(std::int64_t bytes) const {
+    return bits_per_second == 0 ? 0 : 8 * bytes * kSecond / bits_per_second;
   }
   // An election takes two round trips, so the default timeout is too short for slow links.
   Micros election_timeout() const {

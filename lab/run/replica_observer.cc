@@ -12,6 +12,7 @@ constexpr Micros kSampleInterval = 250 * kMillisecond;
 constexpr Micros kHealSampleInterval = 20 * kMillisecond;
 constexpr Micros kOnItsWay = 100 * kMillisecond;  // a younger value may still be travelling
 constexpr Micros kConvergeTimeout = 8 * kSecond;  // after the last answer
+constexpr std::size_t kWriteOverheadBytes = 512;  // an upper bound, on a peer link
 constexpr Micros kProbeBeforeHeal = 150 * kMillisecond;
 
 bool is_on(const Side& side, const std::string& name) {
@@ -184,7 +185,14 @@ void ReplicaObserver::probe_two_values(Micros now) {
 
 void ReplicaObserver::settle(Micros now) {
   if (finished_) return;
-  if (settle_until_ < 0) settle_until_ = now + kConvergeTimeout;
+  if (settle_until_ < 0) {
+    std::size_t bytes = 0;
+    for (const Operation& op : history_) {
+      if (op.is_write()) bytes += op.key.size() + op.value.size() + kWriteOverheadBytes;
+    }
+    settle_until_ =
+        now + kConvergeTimeout + plan_.links.transfer_time(static_cast<std::int64_t>(bytes));
+  }
   const bool sees_equal = !healed_ || run_.replicas.equal_after >= 0 || now > settle_until_;
   if (!sees_equal || !final_poll_.begin(now, kSampleInterval)) return;
   run_.load_end = load_ended_;

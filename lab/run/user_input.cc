@@ -1,6 +1,7 @@
 #include "lab/run/user_input.h"
 
 #include "core/util/ascii.h"
+#include "net/peer/faults.h"
 #include "node/config/addresses.h"
 #include "node/config/option_values.h"
 #include "node/config/terminal.h"
@@ -50,6 +51,15 @@ std::optional<std::vector<std::string>> prompt_arguments(std::string_view line) 
     for (std::string& arg : args) arg = ascii_lower(arg);
   }
   return split;
+}
+
+node::Checked<std::int64_t> bandwidth_flag(const node::Parsed& flags) {
+  if (!flags.has("bandwidth")) return 0;
+  const node::NumericValue rate = node::bandwidth_value(flags.text("bandwidth"));
+  if (rate && (*rate == 0 || (*rate >= net::kBandwidthMin && *rate <= net::kBandwidthMax))) {
+    return *rate;
+  }
+  return std::unexpected(flags.invalid("bandwidth", "100kbit to 10Gbit, such as 5Mbit"));
 }
 
 bool is_mode_name(std::string_view text) {

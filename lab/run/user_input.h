@@ -31,6 +31,9 @@ node::Checked<NodeAddress> endpoint_from_flags(const node::Parsed& flags, const 
 // The name in --user and its password. Prompts if a name has no password.
 std::pair<std::string, std::string> login_from_flags(const node::Parsed& flags);
 
+// The value of --bandwidth in bits per second. 0: no limit.
+node::Checked<std::int64_t> bandwidth_flag(const node::Parsed& flags);
+
 // The positional arguments as paths, with a leading ~ expanded.
 std::vector<std::string> path_arguments(const node::Parsed& parsed);
 

@@ -6,10 +6,12 @@
 #include <utility>
 
 #include "core/util/limits.h"
+#include "net/peer/faults.h"
 #include "net/script/interpreter.h"
 #include "sim/memory_store.h"
 #include "sim/network.h"
 #include "sim/node.h"
+#include "sim/shaped_links.h"
 
 namespace capstan::lab {
 namespace {
@@ -31,25 +33,39 @@ class VirtualCluster::Network final : public sim::Network {
   Network(VirtualCluster& cluster, const std::vector<sim::Port*>& ports)
       : sim::Network(cluster.time_, ports, true),
         cluster_(cluster),
-        ways_(std::size_t{cluster.size()} * cluster.size()) {}
+        ways_(std::size_t{cluster.size()} * cluster.size()),
+        shaped_(cluster.time_, [this](int from, int to, node::PeerMessage message) {
+          fly(from, to, std::move(message), 0);
+        }) {
+    if (const std::int64_t rate = cluster.options_.links.bits_per_second; rate > 0) shape(rate);
+  }
 
+  sim::ShapedLinks& shaped() { return shaped_; }
+  void shape(std::int64_t bits_per_second) {
+    for (int from = 0; std::cmp_less(from, cluster_.size()); ++from) {
+      for (int to = 0; std::cmp_less(to, cluster_.size()); ++to) {
+        if (from == to) continue;
+        shaped_.set_shape(from, to,
+                          {static_cast<std::uint64_t>(bits_per_second / 8),
+                           round_trip(from, to) / 2, static_cast<int>(index(from, to))});
+      }
+    }
+  }
   void set_hole(int from, int to, bool hole) { ways_[index(from, to)].hole = hole; }
   void set_delay(int from, int to, Micros delay) { ways_[index(from, to)].delay = delay; }
 
-  // Returns the number of bytes that leave the sender.
+  // Returns the number of bytes that leave the sender. A shaped link counts its own.
   std::size_t send(int from, int to, const node::PeerMessage& message) {
     if (!linked(from, to) || blocked(from, to)) return 0;
-    Direction& way = ways_[index(from, to)];
     const std::string frame = sim::encode(message);
-    if (way.hole && frame.size() > kHoleBytes) return frame.size();
-    Result<node::PeerMessage> decoded = sim::decode(message, frame);
-    if (!decoded) return frame.size();
-    const Micros transit = round_trip(from, to) / 2 + cluster_.rng_.between(kFrameMin, kFrameMax);
-    way.last_arrival = std::max(way.last_arrival, cluster_.time_.now() + transit + way.delay);
-    cluster_.time_.at(way.last_arrival, [this, from, to, m = *std::move(decoded),
-                                         number = connection(from, to)]() mutable {
-      if (linked(from, to) && connection(from, to) == number) port(to).deliver(from, std::move(m));
-    });
+    if (ways_[index(from, to)].hole && frame.size() > kHoleBytes) return frame.size();
+    if (shaped_.is_shaped(from, to)) {
+      shaped_.send(from, to, message);
+      return 0;
+    }
+    if (Result<node::PeerMessage> decoded = sim::decode(message, frame)) {
+      fly(from, to, *std::move(decoded), round_trip(from, to) / 2);
+    }
     return frame.size();
   }
 
@@ -60,6 +76,16 @@ class VirtualCluster::Network final : public sim::Network {
     Micros last_arrival = 0;
   };
 
+  void fly(int from, int to, node::PeerMessage message, Micros distance) {
+    Direction& way = ways_[index(from, to)];
+    const Micros transit = distance + cluster_.rng_.between(kFrameMin, kFrameMax);
+    way.last_arrival = std::max(way.last_arrival, cluster_.time_.now() + transit + way.delay);
+    cluster_.time_.at(way.last_arrival, [this, from, to, m = std::move(message),
+                                         number = connection(from, to)]() mutable {
+      if (linked(from, to) && connection(from, to) == number) port(to).deliver(from, std::move(m));
+    });
+  }
+  void link_changed(int a, int b, bool) override { shaped_.close(a, b); }
   Micros round_trip(int a, int b) const {
     if (!cluster_.has_distances_) return 0;
     return cluster_.options_.links.between(static_cast<std::uint32_t>(a),
@@ -73,6 +99,7 @@ class VirtualCluster::Network final : public sim::Network {
 
   VirtualCluster& cluster_;
   std::vector<Direction> ways_;
+  sim::ShapedLinks shaped_;
 };
 
 struct VirtualCluster::Node final : sim::Node {
@@ -97,6 +124,13 @@ struct VirtualCluster::Node final : sim::Node {
     peer_bytes += bytes;
     cluster.nodes_[to.value - 1]->peer_bytes += bytes;
   }
+  StreamState stream(MemberId peer, StreamId id) const override {
+    return cluster.network_->shaped().stream(number(), static_cast<int>(peer.value - 1), id);
+  }
+  void cancel(MemberId peer, StreamId id) override {
+    cluster.network_->shaped().cancel(number(), static_cast<int>(peer.value - 1), id);
+  }
+  InboundTraffic inbound() const override { return cluster.network_->shaped().inbound(number()); }
   void deliver(int from, node::PeerMessage message) override {
     post([from, m = std::move(message)](node::Machine& machine) mutable {
       machine.receive(member_at(from), std::move(m));
@@ -259,6 +293,7 @@ void VirtualCluster::kill(std::uint32_t node) {
   if (!nodes_[node]->running()) return;
   nodes_[node]->stop();
   network_->died(nodes_[node]->number(), false);
+  for (const auto& peer : nodes_) network_->shaped().close(nodes_[node]->number(), peer->number());
   for (auto& [number, call] : std::exchange(nodes_[node]->calls, {})) {
     time_.after(kToClient, [done = std::move(call)]() mutable { done({}); });
   }
@@ -275,6 +310,11 @@ void VirtualCluster::lose_disk(std::uint32_t node) {
 
 void VirtualCluster::delay(std::uint32_t from, std::uint32_t to, Micros extra) {
   network_->set_delay(nodes_[from]->number(), nodes_[to]->number(), extra);
+}
+
+void VirtualCluster::shorten_links() {
+  has_distances_ = false;
+  if (options_.links.bits_per_second > 0) network_->shape(net::kBandwidthMax);
 }
 
 void VirtualCluster::set_clock_offset(std::uint32_t node, Micros offset) {
@@ -344,7 +384,12 @@ void VirtualCluster::let_lead(std::uint32_t node, std::function<void(bool)> done
 }
 
 void VirtualCluster::peer_bytes(std::uint32_t node, std::function<void(std::int64_t)> done) {
-  done(nodes_[node]->peer_bytes);
+  std::uint64_t shaped = 0;
+  for (const auto& peer : nodes_) {
+    shaped += network_->shaped().sent_bytes(nodes_[node]->number(), peer->number()) +
+              network_->shaped().sent_bytes(peer->number(), nodes_[node]->number());
+  }
+  done(nodes_[node]->peer_bytes + static_cast<std::int64_t>(shaped));
 }
 
 // ---- Clients ------------------------------------------------------------------------------------

@@ -73,8 +73,8 @@ class VirtualCluster : public Nodes {
   void lose_disk(std::uint32_t node);
   // Adds to the transit time of later frames in one direction, until heal().
   void delay(std::uint32_t from, std::uint32_t to, Micros extra);
-  // Removes the configured round-trip times.
-  void shorten_links() { has_distances_ = false; }
+  // Removes the configured round-trip times and bandwidth limit.
+  void shorten_links();
   void set_clock_offset(std::uint32_t node, Micros offset);
   // Advances every clock at no cost, as if all nodes and the network had been suspended.
   void skip(Micros time) { skipped_ += time; }

@@ -18,7 +18,7 @@ def seconds_of_a_write(port):
 
 @case
 def nodes_and_round_trip_outlast_a_heal():
-    command = [options.program, "demo", "--nodes=4", "--rtt=80ms", "--load=0"]
+    command = [options.program, "demo", "--nodes=4", "--rtt=80ms", "--bandwidth=2Mbit", "--load=0"]
     with subprocess.Popen(["timeout", str(3 * DEADLINE), *command], stdin=subprocess.PIPE,
                           stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True) as demo:
         def run(lines, last_line):
@@ -38,7 +38,8 @@ def nodes_and_round_trip_outlast_a_heal():
             ports = re.findall(r"n\d 127.0.0.1:(\d+)", greeting)
             assert len(ports) == 8 and "lab cut n1 / n2,n3,n4 " in greeting, greeting
             assert_equal(delays(), [40] * 24)
-            run("lab heal", "healed")
+            shown = run("lab heal\nlab show\nversion", "capstan 0.")
+            assert_equal(len(re.findall(r"limits its link to n\d to 2 Mbit/s", shown)), 24)
             wait_until(lambda: delays() == [40] * 24, "the delays of all links")
             # A CP write needs at least one round trip.
             assert wait_until(lambda: seconds_of_a_write(ports[0]), "a write") >= 0.08
@@ -47,7 +48,7 @@ def nodes_and_round_trip_outlast_a_heal():
         assert_equal(demo.wait(DEADLINE), 0)
 
 
-@case(["--nodes=1", "--nodes=8", "--rtt=501ms"])
+@case(["--nodes=1", "--nodes=8", "--rtt=501ms", "--bandwidth=5", "--bandwidth=1kbit"])
 def a_value_out_of_range_is_refused(flag):
     done = subprocess.run([options.program, "demo", flag], stdin=subprocess.DEVNULL,
                           capture_output=True, text=True, timeout=DEADLINE)
