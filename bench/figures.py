@@ -27,6 +27,7 @@ import command_costs
 import command_rates
 import comparisons
 import copy_rate
+import heal_rate
 import queue_failover
 import range_costs
 import script_rate
@@ -62,6 +63,8 @@ def sections(program: str, smoke: bool, seconds: int = STEADY_SECONDS) -> dict[s
     return {
         "throughput": Section(compare.throughput, comparisons.render_throughput, PEERS),
         "distance": Section(compare.distance, comparisons.render_distance),
+        "heal": Section(lambda: heal_rate.measure(program, 1, [100], 0.05) if smoke
+                        else heal_rate.measure(program), heal_rate.render, [REDIS]),
         "loads": Section(compare.loads, comparisons.render_loads, PEERS),
         "apps": Section(compare.apps, comparisons.render_apps, [ETCD, REDIS]),
         "churn": Section(lambda: compare.churn(seconds), comparisons.render_churn, [REDIS]),

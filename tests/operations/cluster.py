@@ -79,7 +79,7 @@ class Exited(Exception):
 CALL_ERRORS = (Refused, OSError, http.client.HTTPException, redis.RedisError)
 
 
-def wait_until(condition, what="the condition", seconds=DEADLINE):
+def wait_until(condition, what="the condition", seconds=DEADLINE, pause_max=0.5):
     """Returns the first true result of condition(). Failed calls and assertions are retried."""
     deadline = time.monotonic() + seconds
     pause = 0.02
@@ -92,7 +92,7 @@ def wait_until(condition, what="the condition", seconds=DEADLINE):
         if time.monotonic() > deadline:
             raise AssertionError(f"waited {seconds:g} s for {what}; last result: {last}")
         time.sleep(pause)
-        pause = min(pause * 1.5, 0.5)
+        pause = min(pause * 1.5, pause_max)
 
 
 def happens_within(seconds, condition):
