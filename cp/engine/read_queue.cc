@@ -9,6 +9,12 @@
 #include "cp/raft/mutants.h"
 
 namespace capstan::cp {
+namespace {
+
+// Further reads wait for a reply and then share one request, so reads cannot flood a slow link.
+constexpr std::size_t kReadRequestsMax = 16;
+
+}  // namespace
 
 void ReadQueue::add(Request&& request, Answer&& answer, bool serializable) {
   const Micros deadline = ctx_.deadline(request);
@@ -35,6 +41,7 @@ void ReadQueue::request_index() {
   if (queued_.empty() || !ctx_.raft.leader()) return;
   // The leader's index means nothing in a different log.
   if (!ctx_.raft.matches_leader() && !Mutants::on(Mutant::kReadBeforeLogMatch)) return;
+  if (requested_.size() >= kReadRequestsMax && !Mutants::on(Mutant::kReadRequestsUnlimited)) return;
   std::vector<Read> reads = std::exchange(queued_, {});
   queued_.reserve(reads.size());  // a Read is costly to move, and about as many will follow
   if (ctx_.raft.is_leader()) {
@@ -78,8 +85,12 @@ void ReadQueue::on_reply(const ReadReply& reply) {
   if (reply.refused && Mutants::on(Mutant::kRefusedReadSpins)) return on_leader_changed();
   // A refused request is repeated as a lost one is. An immediate retry would be refused again.
   if (reply.origin != ctx_.actor || reply.refused) return;
-  const auto batch = requested_.extract(reply.number);
-  if (batch) add_indexed(reply.index, std::move(batch.mapped().reads));
+  if (!requested_.contains(reply.number)) return;
+  // The reads of the earlier requests had arrived before this one left.
+  for (auto at = requested_.begin(); at != requested_.end() && at->first <= reply.number;
+       at = requested_.erase(at)) {
+    add_indexed(reply.index, std::move(at->second.reads));
+  }
 }
 
 void ReadQueue::tick() {
@@ -95,12 +106,16 @@ void ReadQueue::tick() {
   for (auto at = requested_.begin(); at != requested_.end();) {
     Batch& batch = at->second;
     std::erase_if(batch.reads, expire);
-    if (!batch.reads.empty() && ctx_.since(batch.sent_at) >= kResendAfter) {
-      // The number stays the same, so that the first reply still counts on a slow link.
-      batch.sent_at = ctx_.now.monotonic;
-      ctx_.send(leader_, ReadRequest{ctx_.actor, at->first});
-    }
     at = batch.reads.empty() ? requested_.erase(at) : std::next(at);
+  }
+  if (!requested_.empty()) {
+    // A reply serves all earlier requests too, so only the last is repeated. Its number stays the
+    // same, so that the first reply still counts on a slow link.
+    auto& [number, last] = *requested_.rbegin();
+    if (ctx_.since(last.sent_at) >= kResendAfter) {
+      last.sent_at = ctx_.now.monotonic;
+      ctx_.send(leader_, ReadRequest{ctx_.actor, number});
+    }
   }
   for (auto& [round, batch] : rounds_) std::erase_if(batch.reads, expire);
   // Serializable reads need no quorum, and run at the end of this turn.

@@ -107,6 +107,8 @@ enum class Mutant {
   kRetryJoinsQueue = 145,            // repeated entries are queued behind their first copies
   kIdleClusterPaced = 146,           // a catch-up is paced although no client writes
   kRetriesFillLink = 147,            // new writes are queued behind one that has timed out
+  kReadRequestsUnlimited = 148,      // a follower asks the leader once for each read
+  kReadRoundsUnlimited = 149,        // each read sends a heartbeat to every follower
 };
 
 struct Mutants {

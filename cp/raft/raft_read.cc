@@ -4,11 +4,19 @@
 // per term and never reused; a round's index is the commit index when it begins, after its last
 // read has joined. An acknowledgement of a later round confirms an earlier one, never the other
 // way.
+//
+// The rounds in flight are limited, so that reads cannot flood a slow link. A follower that is far
+// behind the quorum learns of the rounds only from the periodic heartbeats.
 #include "core/util/check.h"
 #include "cp/raft/mutants.h"
 #include "cp/raft/raft.h"
 
 namespace capstan::cp {
+namespace {
+
+constexpr std::size_t kUnconfirmedRoundsMax = 16, kUnansweredRoundsMax = 24;
+
+}  // namespace
 
 Round Raft::join_read_round() {
   CAPSTAN_ASSERT(is_leader());
@@ -18,6 +26,8 @@ Round Raft::join_read_round() {
 
 void Raft::start_round() {
   if (joined_ <= round_) return;
+  const bool is_limited = !Mutants::on(Mutant::kReadRoundsUnlimited);
+  if (is_limited && unconfirmed_.size() >= kUnconfirmedRoundsMax) return;
   // Until an entry of our term is committed we do not know what is. [Raft §8]
   if (!established() && !Mutants::on(Mutant::kReadBeforeFirstCommit)) return;
   round_ = joined_;
@@ -26,7 +36,10 @@ void Raft::start_round() {
   if (Mutants::on(Mutant::kRoundReused)) {
     for (auto& [member, progress] : progress_) progress.acked_round = {};
   }
-  for (auto& [member, progress] : progress_) send_heartbeat(member, progress);
+  for (auto& [member, progress] : progress_) {
+    if (is_limited && round_.value > progress.acked_round.value + kUnansweredRoundsMax) continue;
+    send_heartbeat(member, progress);
+  }
   confirm_round();
 }
 

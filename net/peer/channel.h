@@ -48,7 +48,7 @@ class Channel {
 
   // `window` can be that of the previous connection to the peer.
   Channel(Options options, Emit emit, const CongestionWindow& window = {})
-      : options_(options), emit_(std::move(emit)), window_(window) {}
+      : options_(options), emit_(std::move(emit)), window_(window.restarted()) {}
 
   // Returns false and drops the message if the queue of its stream is full.
   bool send(StreamId stream, FrameKind kind, std::string message, Micros now);

@@ -22,6 +22,12 @@ std::size_t CongestionWindow::step_bytes() const {
   return share_of(bytes_, allowance(), 4 * (least_round_trip() + allowance()));
 }
 
+CongestionWindow CongestionWindow::restarted() const {
+  CongestionWindow next = *this;
+  if (!mutants::window_outlives_link) next.bytes_ = std::min(bytes_, kFirstBytes);
+  return next;
+}
+
 void CongestionWindow::take(const Sample& sample, Micros now) {
   smoothed_ = least_ ? smoothed_ + (sample.round_trip - smoothed_) / 4 : sample.round_trip;
   least_ = std::min(sample.round_trip, least_.value_or(sample.round_trip));

@@ -44,6 +44,8 @@ class CongestionWindow {
     std::optional<Micros> outward = {};  // the ping's transit time plus the clocks' offset
   };
   void take(const Sample& sample, Micros now);
+  // The window for the next connection to the peer, which may take a slower path.
+  CongestionWindow restarted() const;
 
   std::size_t bytes() const { return bytes_; }
   // The distance between two pings. These bytes take only a quarter of the allowance on the link.

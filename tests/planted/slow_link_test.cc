@@ -59,6 +59,7 @@ TEST_CASE("slow link mutants: the channel fills its link, and keeps the queue sh
   check_needs_rule(rule::window_never_grows,
                    backlog({.bytes_per_second = 1'250'000, .round_trip = 80 * kMillisecond}));
   check_needs_rule(rule::window_never_shrinks, link_becomes_slower);
+  check_needs_rule(rule::window_outlives_link, link_returns_slower);
   check_needs_rule(rule::path_delay_kept, path_becomes_longer);
   check_needs_rule(rule::any_delay_is_path,
                    backlog({.nodes = 6, .backlog_bytes = 1'000'000}, LinkEvent::kBurst));
@@ -76,6 +77,8 @@ TEST_CASE("slow link mutants: a transfer sends its data once") {
   check_needs_rule(cp::Mutant::kHeartbeatReportsQueued,
                    backlog({.mode = Mode::kCp}, LinkEvent::kBurst));
   check_needs_rule(cp::Mutant::kRetryJoinsQueue, append_is_lost_before_queue);
+  check_needs_rule(cp::Mutant::kReadRoundsUnlimited, [] { return reads_share_messages(0); });
+  check_needs_rule(cp::Mutant::kReadRequestsUnlimited, [] { return reads_share_messages(1); });
   for (const int node : {0, 1}) {
     check_needs_rule(cp::Mutant::kRetriesFillLink, [=] { return impatient_client_retries(node); });
   }

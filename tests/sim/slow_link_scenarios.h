@@ -204,6 +204,20 @@ inline std::string link_becomes_slower() {
   return cluster.net->shaped().take_longest_wait() < 100 * kMillisecond ? "" : "the queue stays";
 }
 
+// A fast link fails during a transfer, and a slow one replaces it.
+inline std::string link_returns_slower() {
+  TwoSites sites({.bytes_per_second = 12'500'000, .backlog_bytes = 6'000'000});
+  Cluster& cluster = sites.cluster();
+  sites.write_backlog();
+  sites.partition();
+  sites.write_backlog();
+  cluster.net->set_capacity(125'000, 0);
+  cluster.net->shaped().take_longest_wait();
+  sites.heal();
+  cluster.wait(3 * kSecond);
+  return cluster.net->shaped().take_longest_wait() < kElectionTimeout ? "" : "heartbeats are late";
+}
+
 // A client repeats a write that the link cannot carry within its timeout. The cluster must serve
 // again soon after that client has given up.
 inline std::string impatient_client_retries(int node) {
@@ -219,6 +233,23 @@ inline std::string impatient_client_retries(int node) {
   cluster.wait(6 * kSecond);
   const auto reply = cluster.ask(node, PutRequest{"small", "v"}, 2 * kSecond);
   return reply && reply->outcome == Outcome::kOk ? "" : "the retries still fill the link";
+}
+
+// One message for each of these reads would need several times the link.
+inline std::string reads_share_messages(int node) {
+  constexpr int kReads = 4000;
+  TwoSites sites({.mode = Mode::kCp});
+  Cluster& cluster = sites.cluster();
+  int served = 0;
+  for (int i = 0; i < kReads; ++i) {
+    cluster.node(node).submit(request_of(RangeRequest{.range = {"k", ""}}), [&](Reply&& reply) {
+      served += reply.outcome == Outcome::kOk ? 1 : 0;
+    });
+    cluster.wait(kMillisecond);
+  }
+  cluster.wait(3 * kSecond);
+  if (cluster.net->shaped().take_longest_wait() >= kElectionTimeout) return "heartbeats are late";
+  return served == kReads ? "" : "reads have failed";
 }
 
 // The follower rejects everything after a lost append, so the queue behind it must be discarded.

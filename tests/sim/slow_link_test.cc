@@ -72,10 +72,18 @@ TEST_CASE("slow link: a longer path does not starve a transfer") {
   CHECK(path_becomes_longer() == "");
 }
 
-TEST_CASE("slow link: the queue follows a falling capacity") { CHECK(link_becomes_slower() == ""); }
+TEST_CASE("slow link: the queue follows a falling capacity") {
+  CHECK(link_becomes_slower() == "");
+  CHECK(link_returns_slower() == "");
+}
 
 TEST_CASE("slow link: a lost append does not double the backlog") {
   CHECK(append_is_lost_before_queue() == "");
+}
+
+TEST_CASE("slow link: linearizable reads do not flood it") {
+  CHECK(reads_share_messages(0) == "");
+  CHECK(reads_share_messages(1) == "");
 }
 
 TEST_CASE("slow link: the retries of a client add no load") {
