@@ -36,8 +36,11 @@ bool fault_hit_leader(const WorkloadRun& run, const PlanOptions& plan) {
 std::vector<std::string> overload_warnings(const PlanOptions& plan,
                                            const std::vector<const WorkloadRun*>& runs) {
   std::vector<std::string> warnings;
-  if (plan.net == Network::kVirtual) return warnings;
-  const std::string advice = " Lower --rate or use --net=virtual.";
+  const bool is_limited = plan.links.bits_per_second > 0;
+  if (plan.net == Network::kVirtual && !is_limited) return warnings;
+  const std::string advice =
+      is_limited ? " The load may exceed the links. Lower --rate or raise --bandwidth."
+                 : " Lower --rate or use --net=virtual.";
   Micros delay = 0;
   for (const WorkloadRun* run : runs) delay = std::max(delay, Latency(run->send_delays).p99());
   if (delay > kSendDelayMax) {

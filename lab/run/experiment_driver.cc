@@ -81,10 +81,11 @@ void ExperimentDriver::check_progress(Micros clock) {
   if (std::exchange(replies_, progress.replies) != progress.replies) last_progress_ = clock;
   if (trouble_.empty()) trouble_ = timeline_.failure();
   const bool is_observed = has_started() && load_.observes_replicas();
-  const Micros timeout = 30 * kSecond +
-                         plan_.links.transfer_time(plan_.load_end / kSecond *
-                                                   plan_.writes_per_second * plan_.nodes * 1024) +
-                         (phase_ == Phase::kLoad ? plan_.load_end + kDeadlineMax : 0);
+  const Micros timeout =
+      30 * kSecond +
+      plan_.links.transfer_time(std::min(plan_.load_end, kLoadDurationMax) / kSecond *
+                                plan_.writes_per_second * plan_.nodes * 1024) +
+      (phase_ == Phase::kLoad ? plan_.load_end + kDeadlineMax : 0);
   if (progress.failure) {
     failure_ = progress.failure;
   } else if (!trouble_.empty() && !is_observed) {

@@ -59,7 +59,7 @@ struct LinkLatency {
   }
   bool is_simulated() const { return longest() > 0 || bits_per_second > 0; }
   Micros transfer_time(std::int64_t bytes) const {
-    return bits_per_second == 0 ? 0 : 8 * bytes * kSecond / bits_per_second;
+    return bits_per_second == 0 ? 0 : 8 * bytes * 1000 / bits_per_second * kMillisecond;
   }
   // An election takes two round trips, so the default timeout is too short for slow links.
   Micros election_timeout() const {
