@@ -146,10 +146,13 @@ Planned plan_hindrance(const Cli& cli, const std::string& verb,
 // "5Mbit n1 / n2,n3".
 Planned plan_bandwidth(const Cli& cli, const std::vector<std::string>& names) {
   const NumericValue rate = bandwidth_value(cli.words().size() > 1 ? cli.words()[1] : "");
-  if (!rate) {
+  if (!rate || cli.words().size() < 3) {
     return std::unexpected(
         "bandwidth requires a rate in kbit, Mbit or Gbit, and the affected nodes: capstan lab "
         "bandwidth 5Mbit n1 / n2");
+  }
+  if (*rate != 0 && (*rate < net::kBandwidthMin || *rate > net::kBandwidthMax)) {
+    return std::unexpected("the bandwidth must be between 100kbit and 10Gbit, or 0");
   }
   return plan_links(cli, {.kind = Kind::kBandwidth, .bits_per_second = *rate}, "bandwidth 5Mbit",
                     *rate == 0 ? "" : "limiting each link to " + bandwidth_text(*rate), names);
