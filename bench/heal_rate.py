@@ -18,7 +18,7 @@ from pathlib import Path
 from clusters import ROOT, prefer_downloaded_peers
 from tables import Json, number, spread, table
 
-ROUNDS = 3
+ROUNDS = 1  # the link decides the result, and a round takes eight minutes
 BACKLOG = {1: 2_000_000, 10: 10_000_000, 100: 50_000_000}  # bytes, by Mbit/s
 ROUND_TRIPS_MS = [0, 80]
 # CP has no quorum while three of six nodes are unreachable.

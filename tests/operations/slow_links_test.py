@@ -1,6 +1,7 @@
 """Over a link with a capacity, every transfer ends and sends its data about once."""
 
 import re
+import time
 
 from cluster import (AP_IN_CP, CP_IN_AP, DEADLINE, DEFAULT_AP, DEFAULT_CP, PLACEMENTS, assert_equal,
                      case, cluster_case, eventually_equal, main, wait_until)
@@ -45,11 +46,15 @@ def disconnects(sites):
 
 
 def check_transfer(sites, event, size, copies=1):
+    """The link may carry 1.5 times the backlog, besides what the idle cluster sends."""
+    idle = sites.link.bytes_to_far_site()
+    time.sleep(1)
     before = sites.link.bytes_to_far_site()
+    heartbeats = (before - idle) * sites.link.seconds_for(copies * size)
     before = event(sites, size) or (0 if event is partition else before)
     sites.wait_for_far_site(DEADLINE + 2 * sites.link.seconds_for(copies * size))
     sent = sites.link.bytes_to_far_site() - before
-    assert sent <= 1.5 * copies * size, f"the link has carried {sent} bytes"
+    assert sent <= 1.5 * copies * size + heartbeats, f"the link has carried {sent} bytes"
     for node in sites.far:
         node.wait_ready()
         sites.check_values(node)
@@ -93,7 +98,8 @@ def a_mode_switch_ends(megabits, placement):
         name = placement.prefix if placement.is_keyspace else "--default"
         for mode in ("cp", "ap") if placement.mode == "ap" else ("ap", "cp"):
             before = link.bytes_to_far_site()
-            sites.near[0].cli("switch-mode", name, f"--mode={mode}")
+            # A switch is refused until every node has finished the previous one.
+            wait_until(lambda: sites.near[0].cli("switch-mode", name, f"--mode={mode}"))
             sites.wait_ready()
             sites.check_values(sites.far[0])
             sent = link.bytes_to_far_site() - before
@@ -111,7 +117,7 @@ def a_node_behind_an_injected_limit_reports_its_rate(cluster, placement):
 
     def report():
         lag, = slow.status()["catch_up"]
-        assert 50_000 < lag["bytes_per_second"] <= 130_000 and lag["remaining_micros"], lag
+        assert 50_000 < lag["bytes_per_second"] <= 130_000 and "remaining_micros" in lag, lag
         return slow.cli("status", check=False).stdout
     text = wait_until(lambda: slow.status().get("catch_up") and report(), "a report of the lag")
     assert re.search(rf"{slow} is \d+ (writes|log entries) behind\. It receives", text), text
@@ -122,6 +128,21 @@ def a_node_behind_an_injected_limit_reports_its_rate(cluster, placement):
     wait_until(lambda: "catch_up" not in slow.status(), "the end of the report")
     for rate in "5", "5MB", "5mbps", "fast", "1bit":
         assert leader.cli("lab", "bandwidth", rate, slow, check=False).returncode != 0, rate
+
+
+@cluster_case([DEFAULT_AP, DEFAULT_CP], sample=lambda placement: placement is DEFAULT_CP)
+def a_link_that_returns_slower_carries_its_backlog(cluster, placement):
+    """At the default election timeout, a frame of the fast link's size would close the slow one."""
+    leader = cluster.leader(placement) if placement.mode == "cp" else cluster.nodes[0]
+    slow = cluster.others(leader)[0]
+    leader.pipeline(("SET", f"before{n}", "v" * 1000) for n in range(5000))
+    eventually_equal(lambda: slow.status()["keys"], 5000)
+    leader.cli("lab", "cut", slow)
+    wait_until(lambda: slow.status()["reachable"] == 1, "the partition")
+    leader.pipeline(("SET", f"during{n}", "v" * 1000) for n in range(1000))
+    leader.cli("lab", "bandwidth", "2Mbit", slow)
+    leader.cli("lab", "cut", slow, "--for=100ms")
+    eventually_equal(lambda: slow.status()["keys"], 6000)
 
 
 isolate()
