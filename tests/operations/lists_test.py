@@ -1,5 +1,6 @@
 """Lists and blocking pops on real clusters."""
 
+import time
 from concurrent.futures import ThreadPoolExecutor
 
 from cluster import (CP_IN_AP, DEFAULT_AP, DEFAULT_CP, Cluster, Refused, assert_equal, case,
@@ -73,6 +74,7 @@ def the_write_ledger_accounts_for_list_writes_during_a_partition():
         cluster.partition(first)
         assert_equal([first.redis("LPOP", "k"), second.redis("LPOP", "k")], ["a", "a"])
         loser = write(first, "LSET k 0 early")
+        time.sleep(0.002)  # either write can win within one millisecond
         kept = {write(first, "RPUSH k x"), write(second, "LSET k 0 late"),
                 write(second, "LPUSH k y")}
         cluster.heal()
