@@ -50,9 +50,11 @@ def check_transfer(sites, event, size, copies=1):
     idle = sites.link.bytes_to_far_site()
     time.sleep(1)
     before = sites.link.bytes_to_far_site()
-    heartbeats = (before - idle) * sites.link.seconds_for(copies * size)
+    idle_rate = before - idle
     before = event(sites, size) or (0 if event is partition else before)
-    sites.wait_for_far_site(DEADLINE + 2 * sites.link.seconds_for(copies * size))
+    began = time.monotonic()
+    ended = sites.wait_for_far_site(DEADLINE + 2 * sites.link.seconds_for(copies * size))
+    heartbeats = idle_rate * (ended - began)
     sent = sites.link.bytes_to_far_site() - before
     assert sent <= 1.5 * copies * size + heartbeats, f"the link has carried {sent} bytes"
     for node in sites.far:
