@@ -69,6 +69,7 @@ struct CompareOutput {
   Verdict verdict = Verdict::kYes;
   std::string text = {};
   OutputFiles files = {};
+  std::string summary = {};  // the last lines of the terminal report
 };
 using CompareAttempt = std::expected<CompareOutput, RunFailure>;
 
@@ -177,7 +178,8 @@ CompareAttempt compare_workload(const CompareSettings& settings, std::FILE* stor
     return std::unexpected(*failure);
   files[".json"] = workload_json(*report);
   files[".html"] = workload_html(*report);
-  return CompareOutput{report->verdict(), workload_text(*report), std::move(files)};
+  return CompareOutput{report->verdict(), workload_text(*report), std::move(files),
+                       workload_summary(*report)};
 }
 
 CompareAttempt compare_sweep(const CompareSettings& settings, std::FILE* story) {
@@ -239,6 +241,7 @@ int compare_command(const node::Invocation& call, const node::Parsed& flags) {
   } else {
     print(stdout, '\n' + output->text + '\n');
     if (failure.empty()) print(stdout, where_to_look(*settings));
+    print(stdout, output->summary);
   }
   if (!failure.empty()) print(stderr, failure + '\n');
   return exit_code(output->verdict);

@@ -70,20 +70,35 @@ std::string answer_text(const AnswerLayout& layout) {
   return layout.coverage.rows.empty() ? text : text + plain_table(layout.coverage) + '\n';
 }
 
+std::string answer_summary(const AnswerLayout& layout) {
+  const std::size_t end = layout.answer.find(". ");
+  std::string text =
+      '\n' + plain_paragraph("Answer: " +
+                             layout.answer.substr(0, end == std::string::npos ? end : end + 1));
+  for (const std::string& line : layout.warnings) text += plain_paragraph("Warning: " + line);
+  for (const std::string& command : layout.commands) text += "  " + command + '\n';
+  return text;
+}
+
 std::string answer_page(const AnswerLayout& layout, ReportPage page, const std::string& machine) {
   page.verdict = layout.answer;
   page.warnings.insert(page.warnings.begin(), layout.warnings.begin(), layout.warnings.end());
   page.footer = "Capstan " + std::string(node::kVersion) + ", " + machine;
   std::string commands, examples, tested;
-  for (std::size_t i = 0; i < layout.commands.size(); ++i)
-    commands += (i == 0   ? "# A new cluster\n"
-                 : i == 1 ? "\n# A running cluster\n"
-                          : "\n") +
-                layout.commands[i];
-  if (!commands.empty()) page.lead_html = "<pre class=\"card\">" + escaped(commands) + "</pre>\n";
+  const std::size_t first_keyspace = layout.has_cluster_command ? 1 : 0;
+  for (std::size_t i = 0; i < layout.commands.size(); ++i) {
+    if (i > 0) commands += i == first_keyspace ? "\n\n" : "\n";
+    if (i <= first_keyspace)
+      commands += i < first_keyspace ? "# A new cluster\n" : "# A running cluster\n";
+    commands += layout.commands[i];
+  }
+  page.lead_html.clear();
+  for (const AnswerLayout::Example& example : layout.counterexamples) {
+    const bool is_open = !example.text.empty();
+    (is_open ? page.lead_html : examples) += folded_html(example.title, example.html, is_open);
+  }
+  if (!commands.empty()) page.lead_html += "<pre class=\"card\">" + escaped(commands) + "</pre>\n";
   page.lead_html += levels_figure(layout);
-  for (const AnswerLayout::Example& example : layout.counterexamples)
-    examples += folded_html(example.title, example.html, !example.text.empty());
   if (!layout.tested.empty())
     tested = report_table(
         {.columns = {"Level", layout.tested_level}, .rows = layout.tested, .text_columns = 2});

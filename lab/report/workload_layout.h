@@ -29,6 +29,7 @@ struct AnswerLayout {
   std::string answer = {};
   std::vector<std::string> warnings = {};
   std::vector<std::string> commands = {};  // one for a new cluster, then those for a running one
+  bool has_cluster_command = true;         // false: all commands are for a running cluster
   std::vector<Level> levels = {};          // the cheapest first
   std::string chart_caption = {};
   std::vector<Example> counterexamples = {};
@@ -38,7 +39,9 @@ struct AnswerLayout {
 };
 
 std::string answer_text(const AnswerLayout& layout);
-// `page` has the title and the details that follow the answer.
+// The end of a terminal report: the first sentence of the answer, its warnings and its commands.
+std::string answer_summary(const AnswerLayout& layout);
+// The unfolded counterexamples follow the answer directly. `page` has the title and the details.
 std::string answer_page(const AnswerLayout& layout, ReportPage page, const std::string& machine);
 std::string folded_html(const std::string& title, const std::string& html, bool is_open);
 

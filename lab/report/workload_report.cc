@@ -377,6 +377,10 @@ std::string workload_text(const WorkloadReport& report) {
   return text + (text.ends_with("\n\n") ? "" : "\n") + plain_paragraph(client_assumptions(report));
 }
 
+std::string workload_summary(const WorkloadReport& report) {
+  return answer_summary(workload_layout(report));
+}
+
 std::string workload_html(const WorkloadReport& report) {
   ReportPage page{.title = "CP and AP: " + report.workload.name,
                   .subtitle = report.workload.description,

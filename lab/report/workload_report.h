@@ -13,6 +13,7 @@ namespace capstan::lab {
 // The load, the links and each fault, one per line.
 std::vector<std::string> workload_setup(const Workload& workload, const PlanOptions& plan);
 std::string workload_text(const WorkloadReport& report);
+std::string workload_summary(const WorkloadReport& report);  // see answer_summary()
 std::string workload_json(const WorkloadReport& report);
 std::string workload_html(const WorkloadReport& report);
 
