@@ -7,8 +7,10 @@
 #include <cstddef>
 #include <memory>
 #include <optional>
+#include <ranges>
 #include <set>
 #include <string>
+#include <utility>
 #include <variant>
 #include <vector>
 
@@ -771,6 +773,55 @@ inline std::string backup_misses_cutover(const std::string& prefix, Micros lag) 
   REQUIRE(restored.settle());
   const Reply reply = restored.ask(RangeRequest{.range = {"k/a", ""}});
   return std::get<RangeResult>(reply.body).kvs.empty() ? "the backup lacks the key" : "";
+}
+
+// Two batches of an earlier leader of a switch reach the Raft log. The first has the current value
+// of a key and is applied when the leader begins its copy. The second has another value.
+inline std::string earlier_batch_commits_late() {
+  using enum KeyspaceRequest::Action;
+  QuietCluster world(Mode::kCp);
+  REQUIRE(world.insist(0, QuietCluster::change(kCreate, "k/", Mode::kAp)));
+  REQUIRE(world.reaches_mode(0, "k/", Mode::kAp));
+  REQUIRE(world.insist(0, PutRequest{.key = "k/a", .value = "v"}));
+  world.cluster.wait(3 * kSecond);
+  const int leader = world.leader();
+  REQUIRE(leader >= 0);
+  SimNode& node = world.cluster.node(leader);
+  const Epoch attempt = next(world.log(leader)->keyspaces().last_epoch());
+  const auto append_batch = [&](std::uint64_t number, const std::string& value) {
+    const KeyspaceStep step{.kind = KeyspaceStep::Kind::kCarry,
+                            .prefix = "k/",
+                            .about = attempt,
+                            .batch = number,
+                            .rows = {{"k/a", value}}};
+    node.post([step](node::Machine& machine) {
+      machine.groups().log()->submit(node::internal_request(step), [](const Reply&) {});
+    });
+    world.cluster.wait(20 * kMillisecond);
+  };
+
+  const Index before = world.log(leader)->raft().log().last_index();
+  node.submit(request_of(QuietCluster::change(kSwitch, "k/", Mode::kCp)), [](const Reply&) {});
+  REQUIRE(world.cluster.within(
+      kSecond, [&] { return world.log(leader)->raft().log().last_index() > before; }, 10));
+  std::vector<std::pair<int, node::PeerMessage>> replies;
+  world.cluster.net->drop = [&](int from, int to, const node::PeerMessage& message) {
+    if (to != leader || !std::holds_alternative<cp::Message>(message)) return false;
+    replies.emplace_back(from, message);
+    return true;
+  };
+  append_batch(0, "v");
+  const auto first_replies = replies;
+  append_batch(1, "outdated");
+  // The newest reply commits the switch and the first batch together.
+  for (const auto& [from, message] : first_replies | std::views::reverse) {
+    node.deliver(from, message);
+  }
+  world.cluster.wait(10 * kMillisecond);
+  REQUIRE(world.log(leader)->keyspaces().row("k/a") == "v");
+  world.cluster.net->drop = nullptr;
+  REQUIRE(world.reaches_mode(leader, "k/", Mode::kCp));
+  return world.log(leader)->keyspaces().row("k/a") == "v" ? "" : "the outdated value remains";
 }
 
 }  // namespace capstan::sim
