@@ -88,6 +88,7 @@ void say_info(RespWriter& out, const std::vector<std::string>& sections, const S
   info.section("Server");
   info.field("redis_version", kRedisVersion);
   info.field("redis_mode", "standalone");
+  info.field("arch_bits", 8 * sizeof(void*));
   info.field("process_id", static_cast<std::uint64_t>(getpid()));
   info.field("run_id", run_id());
   info.field("uptime_in_seconds", static_cast<std::uint64_t>(status.uptime / kSecond));

@@ -100,6 +100,11 @@ def names_and_formats_are_kept(node):
 
 
 @node_case(on="cp")
+def info_has_the_word_size(node):
+    assert "\r\narch_bits:64\r\n" in node.redis("INFO", "server")
+
+
+@node_case(on="cp")
 def run_id_changes_with_a_restart(node):
     def run_id():
         return re.search(r"run_id:([0-9a-f]{40})\r", node.redis("INFO", "server"))[1]
