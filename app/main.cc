@@ -8,6 +8,7 @@
 #include <vector>
 
 #include "app/subcommands.h"
+#include "node/config/descriptor_limit.h"
 
 // Of jemalloc, which is linked in its place: a thread of its own gives back what is not used for a
 // while, so that a node at rest is small and a busy one does not wait for it.
@@ -44,6 +45,9 @@ int main(int argc, char** argv) {
   fill_standard_streams();
   // a closed pipe ends a write, not the program
   std::signal(SIGPIPE, SIG_IGN);
+  // An inherited SIG_IGN would discard the exit status of every child process.
+  std::signal(SIGCHLD, SIG_DFL);
+  capstan::node::raise_descriptor_limit();
   const std::vector<std::string> words(argv + 1, argv + argc);
   return capstan::node::dispatch(capstan::kSubcommands, words);
 }

@@ -2,6 +2,7 @@
 
 #include <fcntl.h>
 #include <spawn.h>
+#include <sys/resource.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
@@ -14,6 +15,7 @@
 
 #include "core/util/check.h"
 #include "lab/run/child_process.h"
+#include "node/config/descriptor_limit.h"
 
 namespace capstan::lab {
 namespace {
@@ -52,11 +54,17 @@ Result<pid_t> spawn_in_group(SpawnRequest request) {
     return posix_spawnp(&pid, request.args[0].c_str(), &files, &attributes,
                         exec_array(request.args).data(), exec_array(request.environment).data());
   };
+  // The user's command gets the user's limit, because select() fails on high descriptors.
+  rlimit raised{};
+  getrlimit(RLIMIT_NOFILE, &raised);
+  const rlimit inherited{node::inherited_descriptor_limit(), raised.rlim_max};
+  setrlimit(RLIMIT_NOFILE, &inherited);
   int error = spawn();
   if (error == ENOEXEC) {  // a script without a #! line
     request.args.insert(request.args.begin(), {"/bin/sh", "-c", R"(exec "$0" "$@")"});
     error = spawn();
   }
+  setrlimit(RLIMIT_NOFILE, &raised);
   posix_spawnattr_destroy(&attributes);
   posix_spawn_file_actions_destroy(&files);
   if (error == 0) return pid;

@@ -1,7 +1,5 @@
 #include "node/server/descriptor_budget.h"
 
-#include <sys/resource.h>
-
 #include <algorithm>
 
 #include "core/util/limits.h"
@@ -21,19 +19,6 @@ constexpr std::size_t kSpareMembers = 2;  // may be added while clients hold eve
 constexpr std::size_t kRelayDescriptors = 32;
 
 }  // namespace
-
-std::size_t descriptor_limit() {
-  rlimit limit{};
-  getrlimit(RLIMIT_NOFILE, &limit);
-  return limit.rlim_cur;
-}
-
-void raise_descriptor_limit() {
-  rlimit limit{};
-  if (getrlimit(RLIMIT_NOFILE, &limit) != 0) return;
-  limit.rlim_cur = limit.rlim_max;
-  setrlimit(RLIMIT_NOFILE, &limit);
-}
 
 DescriptorBudget divide_descriptors(std::size_t limit, std::size_t members,
                                     std::size_t clients_wanted) {

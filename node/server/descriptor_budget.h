@@ -6,11 +6,6 @@
 
 namespace capstan::node {
 
-// The soft limit on open files.
-std::size_t descriptor_limit();
-// Raises the soft limit to the hard limit, as far as the system allows.
-void raise_descriptor_limit();
-
 struct DescriptorBudget {
   std::size_t clients = 0;
   std::size_t peer_handshakes = 0;  // connections on the peer port that are not authenticated yet

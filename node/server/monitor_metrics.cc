@@ -14,7 +14,7 @@
 #include "core/util/version.h"
 #include "cp/engine/engine.h"
 #include "net/grpc/grpc_messages.h"
-#include "node/server/descriptor_budget.h"
+#include "node/config/descriptor_limit.h"
 #include "node/server/monitor.h"
 #include "node/server/process_memory.h"
 

@@ -13,6 +13,7 @@
 #include "net/door/door.h"
 #include "net/script/interpreter.h"
 #include "node/admin/overview.h"
+#include "node/config/descriptor_limit.h"
 #include "node/config/exit_codes.h"
 #include "node/config/listener_config.h"
 #include "node/machine/save_retry.h"
@@ -130,7 +131,6 @@ Node::Node(std::unique_ptr<Parts> parts) : parts_(std::move(parts)) {}
 Node::~Node() = default;
 
 Result<std::unique_ptr<Node>> Node::start(net::Loop& loop, StartPlan plan) {
-  raise_descriptor_limit();
   if (Status ready = net::script::reserve_interpreter(); !ready)
     return std::unexpected(ready.error());
   auto parts = std::make_unique<Parts>(loop, std::move(plan));
