@@ -3,10 +3,27 @@
 #include <algorithm>
 #include <nlohmann/json.hpp>
 
+#include "lab/report/formatted.h"
+
 namespace capstan::lab {
 
 std::string median_text(const BenchRounds& rounds, const BenchMetric& metric) {
   return figure_digits(spread_of(rounds, metric.of).median, metric.decimals);
+}
+
+std::optional<std::string> busy_machine_warning(const std::vector<const BenchRounds*>& all) {
+  double others = 0, total = 0;
+  for (const BenchRounds* rounds : all) {
+    for (const BenchResult& run : *rounds) {
+      others += run.machine.in_processes - run.cpu_seconds - run.server_cpu_seconds;
+      total += run.machine.total;
+    }
+  }
+  if (total <= 0 || others <= total / 4) return std::nullopt;
+  return formatted(
+      "Other processes used %.0f %% of this machine's CPU time, which distorts the figures. Repeat "
+      "the comparison on an idle machine.",
+      100 * others / total);
 }
 
 Spread metric_ratio(const BenchRounds& own, const BenchRounds& peer, const BenchMetric& metric) {

@@ -3,6 +3,7 @@
 #pragma once
 
 #include <nlohmann/json_fwd.hpp>
+#include <optional>
 #include <string>
 #include <vector>
 
@@ -64,6 +65,9 @@ std::string median_text(const BenchRounds& rounds, const BenchMetric& metric);
 inline bool is_generator_limited(const BenchRounds& rounds) {
   return std::ranges::any_of(rounds, &BenchResult::generator_limited);
 }
+// A warning if other processes took over a quarter of the CPU time in these rounds of local
+// servers.
+std::optional<std::string> busy_machine_warning(const std::vector<const BenchRounds*>& all);
 // The figure of `own` divided by that of `peer` in the same round.
 Spread metric_ratio(const BenchRounds& own, const BenchRounds& peer, const BenchMetric& metric);
 inline Spread rate_ratio(const BenchRounds& own, const BenchRounds& peer) {

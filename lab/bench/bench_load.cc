@@ -462,6 +462,9 @@ void Bench::note_error(const std::string& message) {
 void Bench::add_cpu_times(double sign) {
   result_.cpu_seconds += sign * in_seconds(clock_micros(CLOCK_PROCESS_CPUTIME_ID));
   if (plan_.server_cpu_seconds) result_.server_cpu_seconds += sign * plan_.server_cpu_seconds();
+  const MachineTimes machine = machine_times();
+  result_.machine.in_processes += sign * machine.in_processes;
+  result_.machine.total += sign * machine.total;
 }
 
 void Bench::end_part(Micros now) {

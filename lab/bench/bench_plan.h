@@ -12,6 +12,7 @@
 #include "core/api/consistency.h"
 #include "core/util/metrics.h"
 #include "core/util/time.h"
+#include "lab/bench/machine_load.h"
 #include "lab/run/client_transport.h"
 #include "lab/run/outcome_counts.h"
 #include "lab/run/workload.h"
@@ -116,6 +117,7 @@ struct BenchResult : OutcomeCounts {
   // Counts of failed and unknown requests and of lost connections, by message.
   std::map<std::string, std::uint64_t> errors = {};
   double cpu_seconds = 0, server_cpu_seconds = 0;  // during the measured time
+  MachineTimes machine = {};                       // likewise
   bool answered_in_ap_mode = false;                // known only with gRPC
 
   bool has_no_reply() const { return ok == 0 && errors.empty(); }

@@ -127,8 +127,15 @@ std::vector<std::string> sweep_conditions(const BenchSettings& settings, const B
 void add_sweep_warnings(const BenchSweep& sweep, BenchContent& content) {
   std::vector<std::string>& lines = content.warnings;
   bool limited = false, saturated = false, declined = false;
+  std::vector<const BenchRounds*> all;
   for (const BenchCurve& curve : sweep.curves) {
-    if (is_window_limited(curve)) {
+    for (const BenchPoint* point : curve.points()) all.push_back(&point->runs);
+  }
+  // Waiting for a CPU raises the latency at every load, which looks like too few open requests.
+  const std::optional<std::string> busy = busy_machine_warning(all);
+  if (busy) lines.push_back(*busy);
+  for (const BenchCurve& curve : sweep.curves) {
+    if (!busy && is_window_limited(curve)) {
       lines.push_back("The number of open requests limited the peak of " + curve.system.name +
                       ". Raise --clients or --inflight.");
     }

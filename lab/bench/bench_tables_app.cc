@@ -229,6 +229,10 @@ BenchOutput AppComparison::report(const BenchHost& host) const {
                                 .lead_html = chart_grid(charts())},
                        .tables = {summary(), ratios(), requests(), trend_table()}};
   std::erase_if(content.tables, [](const ReportTable& table) { return table.rows.empty(); });
+  std::vector<const BenchRounds*> all;
+  all.reserve(runs_.size());
+  for (const BenchRounds& rounds : runs_) all.push_back(&rounds);
+  if (const auto busy = busy_machine_warning(all)) content.warnings.push_back(*busy);
   for (std::size_t system = 0; system < systems_.size(); ++system) {
     BenchErrors errors;
     errors.add(runs_[system]);

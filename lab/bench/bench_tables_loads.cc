@@ -111,12 +111,14 @@ nlohmann::ordered_json LoadComparison::json() const {
 
 void LoadComparison::add_warnings(BenchContent& content) const {
   bool limited = false;
+  std::vector<const BenchRounds*> all;
   for (std::size_t system = 0; system < settings_.systems.size(); ++system) {
     const std::string name = settings_.systems[system].label();
     BenchErrors errors;
     std::uint64_t not_found = 0;
     for (std::size_t load = 0; load < settings_.loads.size(); ++load) {
       errors.add(runs_[load][system]);
+      all.push_back(&runs_[load][system]);
       for (const BenchResult& run : runs_[load][system]) {
         not_found += run.not_found;
         limited = limited || run.generator_limited();
@@ -128,6 +130,7 @@ void LoadComparison::add_warnings(BenchContent& content) const {
                                  " found no key.");
     }
   }
+  if (const auto busy = busy_machine_warning(all)) content.warnings.push_back(*busy);
   if (limited) content.warnings.emplace_back(kGeneratorWarning);
 }
 
