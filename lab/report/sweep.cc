@@ -201,10 +201,12 @@ LineChart SweepReport::chart(const Metric& metric) const {
       .x = {.label = std::string(sweep_.axis.label), .unit = std::string(sweep_.axis.unit)},
       .y = {.label = metric.title, .unit = metric.unit}};
   for (const Curve& curve : metric.curves) {
-    const auto color = static_cast<SeriesColor>(result.series.size());
+    constexpr auto kColors = static_cast<std::size_t>(SeriesColor::kAuto);
+    const std::size_t index = result.series.size();
     LineSeries series{.name = curve.series,
-                      .color = color,
-                      .dashed = curve.series.ends_with("CRDT"),
+                      .color = static_cast<SeriesColor>(index % kColors),
+                      .dashed = metric.curves.size() > kColors ? index >= kColors
+                                                               : curve.series.ends_with("CRDT"),
                       .markers = true};
     for (const auto& [point, samples] : curve.samples)
       series.points.push_back(summary(curve, point));

@@ -13,7 +13,10 @@ namespace capstan::lab {
 namespace {
 
 LineSeries deployment_series(const Deployment& deployment) {
-  return {deployment.label(), deployment_color(deployment), deployment.model == DataModel::kCrdt};
+  const bool is_dashed = deployment.model == DataModel::kCrdt ||
+                         deployment.level == ComparedLevel::kCpSession ||
+                         deployment.level == ComparedLevel::kCpLocal;
+  return {deployment.label(), deployment_color(deployment), is_dashed};
 }
 
 std::vector<ShadedInterval> faults_between(const WorkloadReport& report, Micros from, Micros to) {
@@ -30,10 +33,18 @@ std::vector<ShadedInterval> faults_between(const WorkloadReport& report, Micros 
 
 SeriesColor deployment_color(const Deployment& deployment) {
   using enum SeriesColor;
-  const SeriesColor local = deployment.model == DataModel::kCrdt ? kGreen : kAp;
-  return std::array{
-      kCp, kTeal, kGrey, kGrey, kPurple, kPurple, kTeal, kPink, local}[std::to_underlying(
-      deployment.level)];
+  // Two deployments share each colour, and the line of one is dashed.
+  const bool is_crdt = deployment.model == DataModel::kCrdt;
+  const std::array by_level{kCp,
+                            kTeal,
+                            kTeal,
+                            kCp,
+                            kPurple,
+                            kGrey,
+                            is_crdt ? kAp : kGreen,
+                            kPink,
+                            is_crdt ? kGreen : kAp};
+  return by_level[std::to_underlying(deployment.level)];
 }
 
 std::string timed_fault_text(const TimedFault& fault, const PlanOptions& plan) {
