@@ -132,10 +132,11 @@ function show(picture) {
     levelTable.show(clusters);
   }
   const cut = clusters.find((cluster) => cluster.isCut());
-  const cutSince = timeline.state.partitionedSince;
+  const age = cut?.partitionAge() ?? null;
+  const since = age === null ? '' : ` for ${Math.floor(age / 1e6)} s`;
   banner.className = cut ? 'cut' : '';
   const words = cut
-    ? `Partition for ${Math.floor((picture.at - cutSince) / 1000)} s: ${cut.sides.map((side) => side.join(' ')).join(' | ')}`
+    ? `Partition${since}: ${cut.sides.map((side) => side.join(' ')).join(' | ')}`
     : 'No partition: all responding nodes are connected.';
   setText(banner, words);
 }

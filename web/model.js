@@ -117,6 +117,15 @@ export class Cluster {
     return this.sides.length > 1;
   }
 
+  // Microseconds since the last contact between two sides; null if they never had one.
+  partitionAge() {
+    const sideOf = (name) => this.sides.findIndex((side) => side.includes(name));
+    const ages = this.nodes.filter((node) => !node.silent).flatMap((node) => [...node.peers.values()]
+      .filter((peer) => !peer.reachable && ![-1, sideOf(node.name)].includes(sideOf(peer.name)))
+      .map((peer) => peer.last_heard_ago_micros).filter((ago) => ago >= 0));
+    return ages.length > 0 ? Math.min(...ages) : null;
+  }
+
   // Keys that are on one of two nodes and not on the other, at most, for the pair that differs most;
   // null where that is not known.
   differing() {

@@ -12,8 +12,7 @@ const LATENCIES = ['write_p50', 'write_p99', 'read_p50', 'read_p99'];
  * @typedef {Record<string, number | null>} Metrics rates per second and latencies in microseconds
  * @typedef {{at: number, partitioned: boolean, groups: Record<string, Metrics>}} Sample
  *   It covers the time since the previous sample. A sample without groups marks a gap.
- * @typedef {{samples: Sample[], events: {at: number, text: string}[], last: number,
- *   partitionedSince: number | null}} State
+ * @typedef {{samples: Sample[], events: {at: number, text: string}[], last: number}} State
  */
 
 export class Timeline {
@@ -23,7 +22,7 @@ export class Timeline {
   #sampleStart = null;
 
   /** @param {State} state */
-  constructor(state = { samples: [], events: [], last: 0, partitionedSince: null }) {
+  constructor(state = { samples: [], events: [], last: 0 }) {
     this.state = state;
   }
 
@@ -44,8 +43,6 @@ export class Timeline {
     const { state } = this;
     const interrupted = at - state.last > GAP_MS || at < state.last;
     const partitioned = clusters.some((cluster) => cluster.isCut());
-    if (interrupted || !partitioned) state.partitionedSince = null;
-    if (partitioned) state.partitionedSince ??= at;
     state.last = at;
     if (interrupted) {
       this.#append({ at, partitioned: false, groups: {} });

@@ -165,6 +165,13 @@ await test('a partition: CP refuses on the small side, AP has two values, and th
   await sees(page, '#levels tr:has(td:text-is("AP"))', /^APlocal–{5}[\d.,k ]+\/s \(\d/);
   await sees(page, nodeRow('CP n1'), /no quorum\d+ entr(y|ies) behind/);
   await sees(page, nodeRow('AP n1'), /lacks \d+ write/);
+  const hidden = await page.locator('#nodes .scroll').evaluate((box) => box.scrollWidth - box.clientWidth);
+  check(hidden <= 0, `the node table is cut off by ${hidden} px`);
+  const age = async (tab) => Number((await tab.locator('#banner.cut').textContent()).match(/for (\d+) s/)[1]);
+  await sees(page, '#banner.cut', /for ([3-9]|\d\d+) s/);
+  const [before, later] = [await age(page), await open(url)];
+  check(await age(later) >= before - 1, 'a new tab counts the partition from its own start');
+  await later.close();
   await page.getByLabel('Node to read from').selectOption({ label: 'CP n1' });
   deepStrictEqual(await listKeys(page, 'greet', 'may be stale'), ['greeting']);
   if (pictures) await page.screenshot({ path: `${pictures}/dashboard.png` });
