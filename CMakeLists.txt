@@ -33,6 +33,7 @@ find_library(WSLAY wslay REQUIRED DOC "WebSocket framing (Debian: libwslay-dev)"
 pkg_check_modules(EDIT REQUIRED IMPORTED_TARGET libedit)
 pkg_check_modules(SYSTEMD REQUIRED IMPORTED_TARGET libsystemd)
 pkg_check_modules(SIMDJSON REQUIRED IMPORTED_TARGET simdjson)
+pkg_check_modules(PUGIXML REQUIRED IMPORTED_TARGET pugixml)
 pkg_check_modules(HIREDIS REQUIRED IMPORTED_TARGET hiredis)
 # This build of Lua raises errors as C++ exceptions, so destructors run.
 pkg_check_modules(LUA REQUIRED lua5.1-c++)
@@ -147,7 +148,7 @@ capstan_library(capstan_sim capstan_node capstan_fake_disk)
 capstan_unit(capstan_sim all FILES sim/*.cc EXCEPT sim/fake_disk.cc)
 
 capstan_library(capstan_lab capstan_cli capstan_sim capstan_web PRIVATE PkgConfig::EDIT
-  PkgConfig::SIMDJSON PkgConfig::HIREDIS capstan_lua)
+  PkgConfig::SIMDJSON PkgConfig::PUGIXML PkgConfig::HIREDIS capstan_lua)
 # The runtime of workload scripts becomes a string literal.
 file(READ lab/run/script_runtime.lua script_runtime)
 set_property(DIRECTORY APPEND PROPERTY CMAKE_CONFIGURE_DEPENDS lab/run/script_runtime.lua)
@@ -159,6 +160,8 @@ capstan_unit(capstan_lab bench_apps FILES lab/bench/bench_app*.cc)
 capstan_unit(capstan_lab clients FILES lab/run/app_client.cc lab/run/client_transport.cc
   lab/run/history_recorder.cc lab/run/virtual_*.cc lab/run/workload.cc
   lab/run/workload_synthetic.cc lab/run/typed_commands.cc)
+capstan_unit(capstan_lab program_report COLD FILES lab/program/*_report.cc
+  lab/program/program_*.cc lab/program/test_verdicts.cc lab/program/trial_judge.cc)
 capstan_unit(capstan_lab program COLD FILES lab/program/*.cc lab/commands/compare_program.cc
   lab/commands/compare_archive.cc lab/run/child_process_group.cc)
 capstan_unit(capstan_lab search COLD FILES lab/search/*.cc lab/run/key_prefixes.cc)

@@ -2,8 +2,8 @@
 
     capstan compare -- pytest -q test_shop.py -k likes       AP local
     capstan compare -- pytest -q test_shop.py -k user_name   CP local
-    capstan compare -- pytest -q test_shop.py -k password    AP quorum
-    capstan compare -- pytest -q test_shop.py                CP
+    capstan compare -- pytest -q test_shop.py -k password    no advice, because it has no race
+    capstan compare -- pytest -q test_shop.py                CP, and a level for each test
 """
 
 from __future__ import annotations
@@ -31,9 +31,11 @@ def test_all_likes_are_counted_eventually() -> None:
 
 
 def test_a_user_name_has_one_owner() -> None:
+    def register(server: redis.Redis[str], user: int) -> bool:
+        return not server.exists("name/admin") and bool(server.set("name/admin", user, nx=True))
+
     with ThreadPoolExecutor() as pool:
-        claims = [pool.submit(server.set, "name/admin", user, nx=True)
-                  for user, server in enumerate(web_servers())]
+        claims = [pool.submit(register, server, user) for user, server in enumerate(web_servers())]
     assert [claim.result() for claim in claims].count(True) == 1
 
 

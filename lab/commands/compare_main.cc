@@ -266,10 +266,12 @@ histories and writes reports. --levels and --sweep default to simulated time.
   capstan compare --scenario none --sweep rtt=0ms,40ms,80ms
 
 COMMAND is your own program or test suite. It runs on real nodes at each level,
-with replication lag, during a partition and across a heal. It finds them in
-REDIS_URL, ETCD_ENDPOINTS or CAPSTAN_ENDPOINTS, and must exit with 0.
+with replication lag, a partition, a heal, moved connections and a killed node.
+It finds them in REDIS_URL, ETCD_ENDPOINTS or CAPSTAN_ENDPOINTS, and must exit
+with 0. A suite that writes JUnit XML gets a level for each test.
 
   capstan compare -- pytest tests/
+  capstan compare --program-junit results/ -- npm test
   capstan compare --program-port 6379 -- ./check.sh
 
 Exit code: 0 all checks passed, 1 a check failed, 5 undecided.

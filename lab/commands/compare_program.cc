@@ -20,8 +20,14 @@ namespace capstan::lab {
 namespace {
 
 // The flags that shape the experiment. --out and --json are also accepted.
-constexpr std::string_view kProgramFlags[] = {
-    "levels", "nodes", "rtt", "durability", "program-port", "program-timeout", "program-partition"};
+constexpr std::string_view kProgramFlags[] = {"levels",
+                                              "nodes",
+                                              "rtt",
+                                              "durability",
+                                              "program-port",
+                                              "program-timeout",
+                                              "program-partition",
+                                              "program-junit"};
 
 // The first flag on the command line whose name satisfies `holds`; empty if there is none.
 std::string given_flag(const node::Parsed& flags, bool (*holds)(std::string_view)) {
@@ -69,6 +75,11 @@ node::Checked<ProgramOptions> program_options(const node::Invocation& call,
     *time = flags.micros(name);
     if (*time < kMillisecond || *time > most)
       return std::unexpected(flags.invalid(name, "1ms to " + flag_duration(most)));
+  }
+  if (flags.has("program-junit")) {
+    options.junit = flags.text("program-junit");
+    if (options.junit.empty())
+      return std::unexpected(flags.invalid("program-junit", "a file or a directory"));
   }
   std::string& repeat = options.plan.command = "capstan compare";
   for (const std::string_view name : kProgramFlags) {
@@ -141,6 +152,7 @@ int compare_program(const node::Invocation& call, const node::Parsed& flags,
   if (!failure.empty()) return call.fail(failure, node::kExitUnknown);
   node::write_text(progress, "report   " + stem + ".html\ndata     " + stem + ".json\noutput   " +
                                  stem + ".log\n");
+  if (!flags.on("json")) node::write_text(stdout, program_summary(*comparison));
   return exit_code(comparison->verdict());
 }
 

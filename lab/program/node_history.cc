@@ -25,10 +25,17 @@ std::string_view optional_text(simdjson::dom::element object, const char* name) 
 // A malformed line throws simdjson_error.
 class NodeHistoryReader {
  public:
-  NodeHistoryReader(Micros origin, Micros end) : origin_(origin), end_(end) {}
+  NodeHistoryReader(Micros origin, Micros end, std::optional<std::uint32_t> killed)
+      : origin_(origin), end_(end), killed_(killed) {}
 
   void read(const std::string& text, std::uint32_t node, bool is_first) {
-    const simdjson::dom::element line = parser_.parse(text);
+    if (text.empty()) return;  // it precedes the header of a restart
+    auto parsed = parser_.parse(text);
+    if (parsed.error() != simdjson::SUCCESS && node == killed_) {
+      history_.is_complete = false;  // the crash tore the line
+      return;
+    }
+    const simdjson::dom::element line = parsed.value();
     if (has_field(line, "at")) return read_request(line, node);
     if (has_field(line, "left_out") || (is_first && has_field(line, "goes_on")))
       history_.is_complete = false;
@@ -74,6 +81,7 @@ class NodeHistoryReader {
   using Claim = std::tuple<bool, Micros, std::uint32_t>;
 
   const Micros origin_, end_;
+  const std::optional<std::uint32_t> killed_;
   simdjson::dom::parser parser_;
   RecordedHistory history_;
   std::unordered_map<std::string, Claim> writers_;  // by position
@@ -83,8 +91,9 @@ class NodeHistoryReader {
 }  // namespace
 
 Result<RecordedHistory> read_node_histories(const std::vector<std::string>& data_directories,
-                                            Micros origin, Micros end) {
-  NodeHistoryReader reader(origin, end);
+                                            Micros origin, Micros end,
+                                            std::optional<std::uint32_t> killed) {
+  NodeHistoryReader reader(origin, end, killed);
   for (std::uint32_t node = 0; node < data_directories.size(); ++node) {
     const std::string path = data_directories[node] + "/history.jsonl";
     std::size_t lines = 0;

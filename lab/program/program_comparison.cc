@@ -6,6 +6,9 @@
 #include <utility>
 
 #include "core/util/check.h"
+#include "lab/program/test_timeline.h"
+#include "lab/program/test_verdicts.h"
+#include "lab/program/trial_judge.h"
 
 namespace capstan::lab {
 namespace {
@@ -25,14 +28,29 @@ ProgramOptions scaled_to(const TrialFigures& healthy, ProgramOptions options) {
   constexpr Micros kLagBudget = 20 * kSecond, kStep = 20 * kMillisecond;
   // A request takes up to two round trips.
   const Micros round_trips = 2 * std::max<Micros>(static_cast<Micros>(healthy.sequential), 1);
-  if (options.rtt == 0)
+  const bool derives_rtt = options.rtt == 0;
+  if (derives_rtt)
     options.rtt = std::clamp(kLagBudget / round_trips / kStep * kStep, kStep, 300 * kMillisecond);
-  if (options.partition == 0) options.partition = healthy.run.active * 3 / 2 + kSecond;
+  // A local read does not wait for the lag, so a long program can afford more of it.
+  options.move_rtt = derives_rtt ? std::max(options.rtt, 100 * kMillisecond) : options.rtt;
+  options.messages = healthy.run.traffic.messages;
+  options.kill_message = healthy.middle_write;
+  const auto messages = std::max<Micros>(static_cast<Micros>(options.messages), 1);
+  std::vector<TestCase> tests;
+  for (const TestFigures& one : healthy.tests) {
+    tests.push_back(one.test);
+    options.test_order.push_back(one.test.id);
+  }
+  if (tests.size() > 1) {
+    const Micros margin = std::clamp(2 * kSecond / messages, kMillisecond, 4 * kMillisecond);
+    options.pace = std::min(duration_resolution(tests) + margin, kLagBudget / messages);
+  }
+  const Micros paced = messages * (options.pace + (options.pace > 0 ? kMillisecond : 0));
+  if (options.partition == 0) options.partition = (healthy.run.active + paced) * 3 / 2 + kSecond;
   if (options.timeout == 0) {
     options.timeout = 30 * kSecond + options.partition +
-                      5 * (healthy.run.record.load_end + round_trips * options.rtt);
+                      5 * (healthy.run.record.load_end + paced + round_trips * options.rtt);
   }
-  options.messages = healthy.run.messages;
   return options;
 }
 
@@ -47,41 +65,85 @@ class LevelSearch {
     if (given.timeout == 0) comparison_.options.timeout = 600 * kSecond;
     attempt(cp_, {});
     if (failure_ || cp_.counterexample() != nullptr || cp_.runs[0].requests == 0) return failure_;
+    const ProgramRun& healthy = comparison_.baseline().run;
+    if (!given.junit.empty() && !healthy.report_problem.empty())
+      return RunFailure{.message = "--program-junit: " + healthy.report_problem,
+                        .is_usage_error = true};
     comparison_.options = scaled_to(comparison_.baseline(), given);
-    for (ProgramLevel& level : comparison_.levels) {
-      for (const Condition condition : kFaultConditions) {
-        attempt(level, {condition});
-        if (failure_ || cp_.counterexample() != nullptr) return failure_;
-        if (level.runs.back().result > TrialResult::kUnavailable &&
-            level.runs.back().result != TrialResult::kWrong)
-          break;  // another refusal or timeout would add nothing
-      }
+    run_conditions(0);
+    for (std::size_t i = comparison_.levels.size(); i-- > 1 && !has_ended();) {
+      run_conditions(i);
+      consider(i);
     }
-    for (std::size_t i = comparison_.levels.size(); i-- > 0 && !comparison_.choice;) {
-      ProgramLevel& level = comparison_.levels[i];
-      vary_placement(level);
-      if (!level.is_ruled_out()) find_hidden_failure(i);
-      if (!level.is_ruled_out() && level.has_evidence()) comparison_.choice = i;
-    }
+    consider(0);
     return failure_;
   }
 
  private:
+  bool has_ended() const { return failure_ || cp_.counterexample() != nullptr; }
+
+  void run_conditions(std::size_t index) {
+    ProgramLevel& level = comparison_.levels[index];
+    const bool is_suite = !comparison_.baseline().tests.empty();
+    for (const Condition condition : kPlacedConditions) {
+      if (has_ended()) return;
+      if (condition != Condition::kLag && level.is_ruled_out()) {
+        // Another refusal or timeout would add nothing.
+        const TrialResult last = level.runs.back().result;
+        if (last == TrialResult::kTimedOut) return;
+        if (is_suite ? !has_open_test(index) : last == TrialResult::kRefused) return;
+      }
+      attempt(level, {condition});
+    }
+    for (const Condition condition : kMovingConditions) {
+      const bool is_candidate = !comparison_.choice && !level.is_ruled_out();
+      if (has_ended() || !(is_candidate || has_open_test(index))) return;
+      if (condition == Condition::kMove &&
+          !(index == 0 ? comparison_.baseline().redis_commands > 0 : comparison_.has_moves()))
+        continue;
+      attempt(level, {condition});
+    }
+  }
+
+  // Whether the level can still be the cheapest one of a test.
+  bool has_open_test(std::size_t index) const {
+    if (!comparison_.gains_over_cp(comparison_.levels[index])) return false;
+    return std::ranges::any_of(test_verdicts(comparison_), [&](const TestVerdict& one) {
+      return one.sends_requests && !one.left_out && one.cheapest <= index &&
+             one.levels[index].passes_in_place && !one.levels[index].failure;
+    });
+  }
+
+  void consider(std::size_t index) {
+    ProgramLevel& level = comparison_.levels[index];
+    const auto qualifies = [&] {
+      return !has_ended() && !comparison_.choice && !level.is_ruled_out() &&
+             (index == 0 || (comparison_.has_evidence(level) && comparison_.gains_over_cp(level)));
+    };
+    // A test that fails at CP is left out, so more runs there cannot change a suite's answer.
+    const bool can_fail = index > 0 || comparison_.baseline().tests.empty();
+    if (qualifies() && can_fail && !comparison_.raced_prefixes(level).empty())
+      vary_placement(level);
+    if (!comparison_.choice && !level.is_ruled_out()) find_hidden_failure(index);
+    if (qualifies()) comparison_.choice = index;
+  }
+
   void vary_placement(ProgramLevel& level) {
     const std::uint32_t nodes = comparison_.options.plan.nodes;
-    std::uint64_t connections = comparison_.baseline().run.connections;
+    std::uint64_t connections = comparison_.baseline().run.traffic.connections;
     for (const TrialFigures& one : level.runs) {
-      if (one.total.outages() == 0) connections = std::max(connections, one.run.connections);
+      if (one.total.outages() == 0)
+        connections = std::max(connections, one.run.traffic.connections);
     }
     if (connections < 2) return;
-    for (const Condition condition : kFaultConditions) {
+    for (const Condition condition : kPlacedConditions) {
       // An isolated node serves nothing at such a level.
       if (condition != Condition::kLag && waits_for_peers(level.deployment.consistency().read))
         return;
       // Many programs check their result on the first or the last connection. A writer on the same
       // node would bring that node up to date, or fail before the check.
       for (const std::uint64_t alone :
-           {comparison_.baseline().run.connections - 1, std::uint64_t{0}}) {
+           {comparison_.baseline().run.traffic.connections - 1, std::uint64_t{0}}) {
         if (failure_ || level.counterexample() != nullptr) return;
         if (connections > nodes && condition != Condition::kHeal)
           attempt(level, {.condition = condition, .alone = alone});
@@ -121,23 +183,23 @@ class LevelSearch {
         failure_ = figures.error();
         return;
       }
-      figures->result = judge_trial(*figures, tolerates_outages());
+      judge_.judge(*figures);
+      if (TrialJudge::suspects_timing(*figures)) {
+        if (level.first(Condition::kOneNode) == nullptr) attempt(level, {Condition::kOneNode});
+        if (failure_) return;
+        judge_.excuse_timing(*figures, *level.first(Condition::kOneNode));
+      }
       on_result_(*figures);
       if (is_last || !is_unplanned_outage(*figures))
         return level.runs.push_back(*std::move(figures));
     }
   }
 
-  bool tolerates_outages() const {
-    const auto passed = [](const TrialFigures& one) { return one.result == TrialResult::kPassed; };
-    return std::ranges::all_of(cp_.runs, passed) &&
-           std::ranges::any_of(cp_.runs, [](const auto& one) { return one.total.outages() > 0; });
-  }
-
   ProgramComparison& comparison_;
   ProgramLevel& cp_;
   const TrialRunner& run_;
   const std::function<void(const TrialFigures&)>& on_result_;
+  TrialJudge judge_;
   std::optional<RunFailure> failure_;
 };
 
@@ -150,13 +212,10 @@ const TrialFigures* ProgramLevel::counterexample() const {
   return found == runs.end() ? nullptr : &*found;
 }
 
-bool ProgramLevel::has_evidence() const {
-  return std::ranges::any_of(runs, [&](const TrialFigures& one) {
-    if (deployment.level == ComparedLevel::kCp) return one.requests > 0;
-    // A single connection that moves after an outage does not test a weak level.
-    if (one.trial.condition != Condition::kLag) return false;
-    return one.result == TrialResult::kPassed && one.nodes.size() > 1 && one.writes > 0;
-  });
+const TrialFigures* ProgramLevel::first(Condition condition) const {
+  const auto found = std::ranges::find_if(
+      runs, [&](const TrialFigures& one) { return one.trial.condition == condition; });
+  return found == runs.end() ? nullptr : &*found;
 }
 
 const TrialFigures* ProgramLevel::worst(Condition condition) const {
@@ -171,11 +230,55 @@ const TrialFigures* ProgramLevel::worst(Condition condition) const {
 Verdict ProgramComparison::verdict() const {
   if (const TrialFigures* failed = levels.front().counterexample())
     return is_unplanned_outage(*failed) ? Verdict::kUnknown : Verdict::kNo;
-  if (!choice) return Verdict::kUnknown;
-  for (std::size_t i = *choice + 1; i < levels.size(); ++i) {
-    if (!levels[i].is_ruled_out()) return Verdict::kUnknown;
+  return choice && unproven_level() == nullptr ? Verdict::kYes : Verdict::kUnknown;
+}
+
+bool ProgramComparison::has_moves() const {
+  const TrialFigures* run = levels.front().first(Condition::kMove);
+  return run != nullptr && run->result == TrialResult::kPassed;
+}
+
+std::set<std::string> ProgramComparison::raced_prefixes(const ProgramLevel& level) const {
+  std::set<std::string> raced;
+  for (const ProgramLevel& any : levels) {
+    for (const TrialFigures& one : any.runs) {
+      // After an outage, a single client can reconnect while its last request is outstanding.
+      if (one.total.outages() > 0) continue;
+      raced.insert(one.races.overlapping.begin(), one.races.overlapping.end());
+      if (&any == &level) raced.insert(one.races.merged.begin(), one.races.merged.end());
+    }
   }
-  return Verdict::kYes;
+  return raced;
+}
+
+std::set<std::string> ProgramComparison::unraced_prefixes(const ProgramLevel& level) const {
+  std::set<std::string> written = baseline().races.written;
+  for (const std::string& prefix : raced_prefixes(level)) written.erase(prefix);
+  return written;
+}
+
+bool ProgramComparison::has_evidence(const ProgramLevel& level) const {
+  return level.deployment.level == ComparedLevel::kCp ? baseline().requests > 0
+                                                      : !raced_prefixes(level).empty();
+}
+
+bool ProgramComparison::gains_over_cp(const ProgramLevel& level) const {
+  const auto runs = [&](Condition condition) {
+    return std::pair(level.first(condition), levels.front().first(condition));
+  };
+  if (const auto [own, cp] = runs(Condition::kLag);
+      own && cp && own->mean_latency >= 0 && own->mean_latency * 5 <= cp->mean_latency * 4)
+    return true;
+  const auto [own, cp] = runs(Condition::kPartition);
+  return own && cp && own->result != TrialResult::kUnavailable && own->total.outages() == 0 &&
+         own->total.of(Anomaly::kRefused) == 0 && cp->total.outages() > 0;
+}
+
+const ProgramLevel* ProgramComparison::unproven_level() const {
+  for (std::size_t i = levels.size(); choice && i-- > *choice + 1;) {
+    if (!levels[i].is_ruled_out() && !has_evidence(levels[i])) return &levels[i];
+  }
+  return nullptr;
 }
 
 std::expected<ProgramComparison, RunFailure> compare_program_levels(

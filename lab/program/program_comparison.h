@@ -1,16 +1,19 @@
 // Finds the cheapest level at which a program passes.
 //
-// The program first runs on a healthy CP cluster, and then once per level and condition. The
-// cheapest level that is left gets the other placements of the connections. If one of them rules it
-// out, the next level gets them.
+// The program first runs on a healthy CP cluster, and then at CP in each condition. The other
+// levels follow from the cheapest on. A level gets the runs with moves and with a crash while it
+// can still be the answer for the program or for one of its tests. A level that would be the answer
+// also gets the other placements of the connections.
 //
-// Invariant: the choice had all its placements, and no run ruled out it or CP. A choice other than
-// CP also had a passing run with lag in which the program wrote and reached several nodes.
+// Invariant: no run ruled out the choice or CP. A choice other than CP also had all its placements
+// and a race, and was faster or more available than CP.
 #pragma once
 
 #include <expected>
 #include <functional>
 #include <optional>
+#include <set>
+#include <string>
 #include <vector>
 
 #include "lab/program/trial_figures.h"
@@ -27,7 +30,8 @@ struct ProgramLevel {
   // The first run that rules the level out, or null. An outage during a partition does not.
   const TrialFigures* counterexample() const;
   bool is_ruled_out() const { return counterexample() != nullptr || shares_failure_of; }
-  bool has_evidence() const;
+  // The run with the first placement; null if there is none.
+  const TrialFigures* first(Condition condition) const;
   // The run with the most severe result; null if there is none.
   const TrialFigures* worst(Condition condition) const;
 };
@@ -38,6 +42,17 @@ struct ProgramComparison {
   std::optional<std::size_t> choice = {};
 
   const TrialFigures& baseline() const { return levels.front().runs.front(); }
+  // Whether the program has Redis connections, and passes at CP when they move.
+  bool has_moves() const;
+  // The key prefixes with a race that counts for the level, and the written ones without.
+  std::set<std::string> raced_prefixes(const ProgramLevel& level) const;
+  std::set<std::string> unraced_prefixes(const ProgramLevel& level) const;
+  bool has_evidence(const ProgramLevel& level) const;
+  // Whether its mean latency with lag was at most 80 % of CP's, or it served the program during a
+  // partition in which CP did not.
+  bool gains_over_cp(const ProgramLevel& level) const;
+  // The cheapest level other than CP that passed, but lacks evidence.
+  const ProgramLevel* unproven_level() const;
   // kNo: the program fails at CP. kUnknown: a level lacks evidence.
   Verdict verdict() const;
 };

@@ -8,6 +8,7 @@
 #include "core/util/escape.h"
 #include "core/util/version.h"
 #include "lab/program/program_answer.h"
+#include "lab/program/test_report.h"
 #include "lab/report/figure_table.h"
 #include "lab/report/formatted.h"
 #include "lab/report/workload_search.h"
@@ -21,31 +22,34 @@ std::string result_word(const TrialFigures* figures) {
   return figures == nullptr ? "-" : std::string(kTrialResults[std::to_underlying(figures->result)]);
 }
 
-std::string level_word(const ProgramLevel& level) {
+std::string level_word(const ProgramComparison& comparison, const ProgramLevel& level) {
   if (const TrialFigures* failed = level.counterexample()) return result_word(failed);
   if (level.shares_failure_of) return "unsafe";
-  return level.runs.empty() ? "not run" : level.has_evidence() ? "passed" : "no evidence";
+  return level.runs.empty() ? "not run" : comparison.has_evidence(level) ? "passed" : "no evidence";
 }
 
 // Only the first placement runs at every level. Returns -1 if there is no such run.
 Micros latency_with_lag(const ProgramLevel& level) {
-  const auto first = std::ranges::find_if(
-      level.runs, [](const TrialFigures& one) { return one.trial.condition == Condition::kLag; });
-  return first == level.runs.end() || first->result == TrialResult::kRefused ? -1
-                                                                             : first->mean_latency;
+  const TrialFigures* run = level.first(Condition::kLag);
+  // A refusal ends a program, but only some tests of a suite.
+  if (run == nullptr || (run->result == TrialResult::kRefused && run->tests.size() < 2)) return -1;
+  return run->mean_latency;
+}
+
+bool is_answer(const ProgramComparison& comparison, std::size_t level) {
+  return level == comparison.choice && comparison.verdict() == Verdict::kYes;
 }
 
 ReportTable program_results(const ProgramComparison& comparison) {
-  ReportTable table{.columns = {"Level", "Lag", "Partition", "Heal"}, .text_columns = 4};
+  ReportTable table{.columns = {"Level", "Lag", "Partition", "Heal", "Move", "Kill"},
+                    .text_columns = 6};
   for (std::size_t i = 0; const ProgramLevel& level : comparison.levels) {
     table.rows.push_back(
-        {level.deployment.label() + (i++ == comparison.choice ? " (answer)" : "")});
-    for (const Condition condition : kFaultConditions) {
-      const TrialFigures* worst = level.worst(condition);
-      const bool is_idle = worst != nullptr && worst->result == TrialResult::kPassed &&
-                           !level.is_ruled_out() && !level.has_evidence();
-      table.rows.back().push_back(is_idle ? "no evidence" : result_word(worst));
-    }
+        {level.deployment.label() + (is_answer(comparison, i++) ? " (answer)" : "")});
+    for (const Condition condition : kPlacedConditions)
+      table.rows.back().push_back(result_word(level.worst(condition)));
+    for (const Condition condition : kMovingConditions)
+      table.rows.back().push_back(result_word(level.worst(condition)));
   }
   return table;
 }
@@ -110,6 +114,18 @@ std::string trial_html(const TrialFigures& figures) {
   return html;
 }
 
+// The drawing, and then the details.
+std::string counterexample_html(const TrialFigures& figures) {
+  const TestFigures* test = failed_test(figures);
+  const std::optional<Explanation>& cause =
+      test != nullptr && test->cause ? test->cause : figures.cause;
+  if (!cause || cause->requests.empty()) return trial_html(figures);
+  return report_paragraph((test != nullptr && test->cause ? test->test.name + ": " : "") +
+                          cause->sentence() + '.') +
+         sequence_html(explanation_diagram(*cause, figures.run.record.faults)) +
+         folded_html("Affected keys and output", trial_html(figures), false);
+}
+
 std::string failure_text(const TrialFigures& figures, std::size_t lines) {
   std::string text = trial_title(figures) + '\n';
   if (!figures.keys.empty()) text += plain_table(key_table(figures, 5));
@@ -127,25 +143,24 @@ AnswerLayout program_layout(const ProgramComparison& comparison) {
       "A bar shows the mean latency of a request with replication lag. A run that failed may have "
       "ended early.";
   if (choice) layout.coverage = program_results(comparison);
-  for (std::size_t i = levels.size(); i-- > 0;) {
+  for (const ProgramLevel& level : levels) {
+    const TrialFigures* failed = level.counterexample();
+    if (failed == nullptr) continue;
+    // The strongest level that fails shows why the answer cannot be cheaper.
+    const bool is_open = layout.counterexamples.empty();
+    layout.counterexamples.push_back({trial_title(*failed), counterexample_html(*failed),
+                                      is_open ? failure_text(*failed, choice ? 5 : 30) : ""});
+  }
+  for (std::size_t i = levels.size(); choice && i-- > 0;) {
     const ProgramLevel& level = levels[i];
-    if (const TrialFigures* failed = level.counterexample())
-      layout.counterexamples.push_back(
-          {trial_title(*failed), trial_html(*failed), failure_text(*failed, choice ? 5 : 30)});
-    if (!choice) continue;
     layout.levels.push_back({level.deployment.label(),
-                             i == choice            ? kAnswer
-                             : level.is_ruled_out() ? kUnsafe
-                                                    : kIntact,
-                             in_millis(latency_with_lag(level)), level_note(level), i > choice});
+                             is_answer(comparison, i) ? kAnswer
+                             : level.is_ruled_out()   ? kUnsafe
+                                                      : kIntact,
+                             in_millis(latency_with_lag(level)), level_note(comparison, level),
+                             i > choice});
   }
   return layout;
-}
-
-std::string json_word(std::string_view words) {
-  std::string word(words);
-  std::ranges::replace(word, ' ', '_');
-  return word;
 }
 
 nlohmann::ordered_json trial_json(const TrialFigures& figures) {
@@ -156,14 +171,15 @@ nlohmann::ordered_json trial_json(const TrialFigures& figures) {
     return json;
   };
   const ProgramRun& run = figures.run;
-  Json json{{"condition", kConditions[std::to_underlying(figures.trial.condition)]},
+  Json json{{"condition", json_word(kConditions[std::to_underlying(figures.trial.condition)])},
             {"placement", figures.trial.placement},
             {"connection_alone", figures.trial.alone ? Json(*figures.trial.alone + 1) : Json()},
             {"result", json_word(result_word(&figures))},
             {"exit_code", run.exit_code ? Json(*run.exit_code) : Json()},
             {"duration_us", run.record.load_end},
             {"partition", nullptr},
-            {"connections", run.connections},
+            {"kill", nullptr},
+            {"connections", run.traffic.connections},
             {"nodes", Json::array()},
             {"requests", figures.requests},
             {"mean_latency_us", figures.mean_latency < 0 ? Json() : Json(figures.mean_latency)},
@@ -173,7 +189,8 @@ nlohmann::ordered_json trial_json(const TrialFigures& figures) {
             {"keys", Json::array()},
             {"output", output_tail(figures, 60)}};
   for (const FaultWindow& fault : run.record.faults)
-    json["partition"] = {{"from_us", fault.from}, {"to_us", fault.to}};
+    json[fault.fault == Fault::kKill ? "kill" : "partition"] = {{"from_us", fault.from},
+                                                                {"to_us", fault.to}};
   for (const std::uint32_t node : figures.nodes) json["nodes"].push_back(node_name(node));
   for (std::size_t i = 0; i < figures.outcomes.size(); ++i)
     json["outcomes"][std::string(capstan::to_text(static_cast<Outcome>(i)))] = figures.outcomes[i];
@@ -186,7 +203,12 @@ nlohmann::ordered_json trial_json(const TrialFigures& figures) {
 
 std::string program_text(const ProgramComparison& comparison) {
   return answer_text(program_layout(comparison)) +
-         (comparison.choice ? plain_table(program_totals(comparison)) : "");
+         (comparison.choice ? plain_table(program_totals(comparison)) : "") +
+         tests_text(comparison);
+}
+
+std::string program_summary(const ProgramComparison& comparison) {
+  return answer_summary(program_answer(comparison));
 }
 
 std::string program_html(const ProgramComparison& comparison) {
@@ -202,7 +224,8 @@ std::string program_html(const ProgramComparison& comparison) {
       .subtitle =
           escape_controls(node::separated_by(" ", comparison.options.command).substr(0, 200)),
       .failed = comparison.verdict() != Verdict::kYes,
-      .sections = {{"Outcomes", comparison.choice ? report_table(program_totals(comparison)) : ""},
+      .sections = {{"Tests", tests_html(comparison)},
+                   {"Outcomes", comparison.choice ? report_table(program_totals(comparison)) : ""},
                    {"Other runs", others}},
       .command = comparison.options.plan.command};
   return answer_page(program_layout(comparison), page, machine_description());
@@ -212,6 +235,7 @@ std::string program_json(const ProgramComparison& comparison) {
   using Json = nlohmann::ordered_json;
   const AnswerLayout answer = program_answer(comparison);
   const auto& [options, levels, choice] = comparison;
+  const ProgramLevel* unproven = comparison.unproven_level();
   Json json{{"v", 1},
             {"kind", "program"},
             {"program", options.command},
@@ -224,21 +248,25 @@ std::string program_json(const ProgramComparison& comparison) {
               {"rtt_us", options.rtt},
               {"partition_us", options.partition},
               {"timeout_us", options.timeout}}},
+            {"tests", tests_json(comparison)},
             {"decision",
              {{"column", choice ? Json(levels[*choice].deployment.key()) : Json()},
               {"text", answer.answer},
               {"commands", answer.commands},
               {"rejected", Json::array()},
+              {"passed_without_evidence", unproven ? Json(unproven->deployment.key()) : Json()},
+              {"unraced_prefixes",
+               choice ? Json(comparison.unraced_prefixes(levels[*choice])) : Json::array()},
               {"warnings", answer.warnings},
               {"not_guaranteed", choice ? missing_guarantees(levels[*choice].deployment) : ""}}}};
   for (const ProgramLevel& level : levels) {
     Json column{{"level", to_text(level.deployment.level)},
-                {"result", json_word(level_word(level))},
+                {"result", json_word(level_word(comparison, level))},
                 {"runs", Json::array()}};
     for (const TrialFigures& one : level.runs) column["runs"].push_back(trial_json(one));
     if (level.is_ruled_out())
       json["decision"]["rejected"].push_back(
-          {{"column", level.deployment.key()}, {"reason", level_note(level)}});
+          {{"column", level.deployment.key()}, {"reason", level_note(comparison, level)}});
     json["columns"].push_back(level.deployment.key());
     json[level.deployment.key()] = std::move(column);
   }

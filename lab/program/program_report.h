@@ -10,6 +10,7 @@
 namespace capstan::lab {
 
 std::string program_text(const ProgramComparison& comparison);
+std::string program_summary(const ProgramComparison& comparison);  // ends the terminal report
 std::string program_html(const ProgramComparison& comparison);
 std::string program_json(const ProgramComparison& comparison);
 std::string program_log(const ProgramComparison& comparison);  // the output of every run

@@ -5,12 +5,15 @@
 #include <fstream>
 #include <utility>
 
+#include "lab/program/junit_files.h"
 #include "lab/program/node_history.h"
 #include "lab/program/service_calls.h"
+#include "lab/program/test_timeline.h"
 #include "lab/program/trial_faults.h"
 #include "lab/run/child_process_group.h"
 #include "lab/run/experiment_driver.h"
 #include "lab/run/process_run.h"
+#include "node/config/descriptor_limit.h"
 
 namespace capstan::lab {
 namespace {
@@ -39,18 +42,17 @@ ProcessGroup::Variables program_variables(std::uint16_t port) {
 
 class ProgramLoad final : public ExperimentLoad {
  public:
-  ProgramLoad(net::Loop& loop, Cluster& cluster, const ProgramOptions& options, Trial trial,
-              std::string output_path)
+  ProgramLoad(net::Loop& loop, Cluster& cluster, const ProgramOptions& options,
+              const Deployment& deployment, Trial trial, const std::string& directory)
       : cluster_(cluster),
         options_(options),
-        output_path_(std::move(output_path)),
+        output_path_(directory + "/program.out"),
+        reports_(options.command, options.junit, directory),
+        router_(options, deployment, trial),
         proxy_(
-            loop,
-            [&cluster, trial](std::uint64_t connection) {
-              return cluster.port(node_for_connection(connection, trial, cluster.size()));
-            },
+            loop, router_, [&cluster](std::uint32_t node) { return cluster.port(node); },
             [this](ByteView bytes) { on_message(bytes); }),
-        faults_(cluster, proxy_, options, trial) {}
+        faults_(cluster, proxy_, router_, options, deployment, trial) {}
 
   Status listen() { return proxy_.listen(options_.port); }
 
@@ -80,6 +82,8 @@ class ProgramLoad final : public ExperimentLoad {
     }
     if (!program_) return faults_.end();
     faults_.advance();
+    proxy_.advance();
+    check_file_limit();
     run_.exit_code = program_->exit_code();
     run_.record.load_end = cluster_.now() - started_->monotonic;
     if (!run_.exit_code && run_.record.load_end < options_.timeout) return false;
@@ -87,6 +91,8 @@ class ProgramLoad final : public ExperimentLoad {
     proxy_.close();
     return false;
   }
+
+  bool has_killed_node() const override { return faults_.has_killed_node(); }
 
   bool inspect() override {
     if (cluster_.mode() == Mode::kCp) return true;
@@ -121,14 +127,25 @@ class ProgramLoad final : public ExperimentLoad {
     std::vector<std::string> directories(cluster_.size());
     for (std::uint32_t node = 0; node < cluster_.size(); ++node)
       directories[node] = cluster_.data_dir(node);
-    auto history =
-        read_node_histories(directories, started_->wall, started_->wall + run_.record.load_end);
+    const std::optional<FaultWindow>& fault = faults_.window();
+    auto history = read_node_histories(
+        directories, started_->wall, started_->wall + run_.record.load_end,
+        fault && fault->fault == Fault::kKill ? std::optional(kLeaderNode) : std::nullopt);
     if (!history) return std::unexpected(history.error());
     run_.history = *std::move(history);
-    run_.connections = proxy_.connections();
+    run_.traffic = std::move(proxy_.traffic());
+    for (Exchange& one : run_.traffic.exchanges) {
+      one.start -= started_->monotonic;
+      one.end = std::min(one.end - started_->monotonic, run_.record.load_end);
+    }
+    if (auto tests = reports_.read()) {
+      run_.tests = *std::move(tests);
+    } else {
+      run_.report_problem = tests.error().context;
+    }
     run_.output = bounded_output(output_path_);
-    if (const auto& partition = faults_.partition()) {
-      FaultWindow& window = run_.record.faults.emplace_back(*partition);
+    if (fault) {
+      FaultWindow& window = run_.record.faults.emplace_back(*fault);
       window.from = std::max<Micros>(window.from - started_->monotonic, 0);
       window.to -= started_->monotonic;
     }
@@ -138,8 +155,9 @@ class ProgramLoad final : public ExperimentLoad {
  private:
   void launch() {
     started_ = net::Loop::clock();
-    auto program =
-        ProcessGroup::start(options_.command, program_variables(proxy_.port()), output_path_);
+    ProcessGroup::Variables variables = program_variables(proxy_.port());
+    reports_.request(variables);
+    auto program = ProcessGroup::start(options_.command, variables, output_path_);
     if (program) {
       program_ = *std::move(program);
     } else {
@@ -150,14 +168,27 @@ class ProgramLoad final : public ExperimentLoad {
   void on_message(ByteView bytes) {
     if (!program_) return;
     if (cluster_.mode() == Mode::kAp) count_gateway_service_call(bytes, run_.refused_calls);
-    if (run_.messages == 0) first_message_ = cluster_.now();
+    const std::uint64_t number = proxy_.traffic().messages;
+    if (number == 0) first_message_ = cluster_.now();
     run_.active = cluster_.now() - first_message_;
-    faults_.on_message(run_.messages++);
+    faults_.on_message(number);
+  }
+
+  // A connection that the proxy cannot serve would look like a fault of the program.
+  void check_file_limit() {
+    constexpr std::size_t kOwnFiles = 64;
+    if (proxy_.open_sockets() + kOwnFiles < file_limit_) return;
+    failure_ = {.message = "the open file limit of " + std::to_string(file_limit_) +
+                           " is too low for the program's connections. Each needs up to three "
+                           "files in this process. Raise the hard limit (ulimit -Hn)"};
   }
 
   Cluster& cluster_;
   const ProgramOptions& options_;
   const std::string output_path_;
+  const std::size_t file_limit_ = node::descriptor_limit();
+  JunitFiles reports_;
+  RequestRouter router_;
   ClientProxy proxy_;
   TrialFaults faults_;
   std::unique_ptr<ProcessGroup> program_;
@@ -176,7 +207,8 @@ ClusterOptions trial_cluster(const ProcessRun& processes, const ProgramOptions& 
   std::vector<std::string>& flags = cluster.serve_flags;
   flags.insert(flags.end(), {"--record", "--record-bytes=256MiB",
                              "--consistency=" + to_text(deployment.consistency())});
-  if (trial.condition <= Condition::kLag) {  // a busy machine must not cause an outage
+  if (trial.condition != Condition::kPartition && trial.condition != Condition::kHeal &&
+      trial.condition != Condition::kKill) {  // a busy machine must not cause an outage
     const Micros timeout = std::max(kSecond, LinkLatency{options.rtt}.election_timeout());
     flags.push_back("--election-timeout=" + flag_duration(timeout));
   }
@@ -200,13 +232,13 @@ Status stop_recording_nodes(ProcessRun& processes, Cluster& cluster) {
 std::expected<TrialFigures, RunFailure> run_trial(const ProgramOptions& options,
                                                   const Deployment& deployment, Trial trial) {
   PlanOptions plan = options.plan;
-  plan.leader = 0;
+  plan.leader = kLeaderNode;
   plan.load_end = options.timeout;
   ProcessRun processes(plan);
   if (const Status ok = processes.prepare(); !ok) return processes.failure(ok);
   const ClusterOptions settings = trial_cluster(processes, options, deployment, trial);
   Cluster cluster(processes.loop(), settings);
-  ProgramLoad load(processes.loop(), cluster, options, trial, settings.directory + "/program.out");
+  ProgramLoad load(processes.loop(), cluster, options, deployment, trial, settings.directory);
   if (const Status ok = load.listen(); !ok) {
     if (options.port == 0) return processes.failure(ok);
     return std::unexpected(
@@ -223,6 +255,7 @@ std::expected<TrialFigures, RunFailure> run_trial(const ProgramOptions& options,
   Result<ProgramRun> run = load.take();
   if (!run) return processes.failure(std::unexpected(run.error()));
   run->record.deployment = deployment;
+  restore_test_order(run->tests, options.test_order);
   TrialFigures figures = trial_figures(trial, *std::move(run));
   ok = processes.drive([] { return false; });  // receives a signal that arrived meanwhile
   if (!ok) return processes.failure(ok);

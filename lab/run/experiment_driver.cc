@@ -61,7 +61,8 @@ void ExperimentDriver::advance(Micros clock) {
   }
   if (!polling_ && clock >= next_poll_) {
     next_poll_ = clock + 10 * kMillisecond;
-    if (trouble_.empty() && !timeline_.node_is_killed()) trouble_ = nodes_.trouble();
+    if (trouble_.empty() && !timeline_.node_is_killed() && !load_.has_killed_node())
+      trouble_ = nodes_.trouble();
     poll();
   }
   check_progress(clock);

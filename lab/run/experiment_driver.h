@@ -27,6 +27,8 @@ class ExperimentLoad {
   virtual bool advance(Micros now) = 0;  // sends the operations and awaits their replies
   // True: advance() judges convergence and failed nodes itself, and inspect() is not called.
   virtual bool observes_replicas() const { return false; }
+  // True: the load has killed a node on purpose, and will restart it.
+  virtual bool has_killed_node() const { return false; }
   virtual bool inspect() { return true; }  // reads the final state of the converged replicas
 
   struct Progress {

@@ -101,6 +101,7 @@ struct RespCommand {
     kDatabase = 4,    // the handler uses the selected database
     kPublishes = 8,   // the command waits while a peer is behind with earlier messages
     kSharded = 16,    // an alias of a pub/sub command; scripts of cluster version 3 do not know it
+    kAboutLastWrite = 32,  // the reply can depend on the connection's earlier writes at this node
   };
   int flags = 0;
   // Set if the command can run in a batch. It has no arguments here. A data command without `data`
@@ -110,6 +111,24 @@ struct RespCommand {
   const DataCommand* same_as = nullptr;
   // Replaces `plan` in a numbered database (net/resp/resp_database.h), and translates its own keys.
   Planned (*database_plan)(const RespArgs&, Database) = nullptr;
+  // The state outside the keys that the command changes or uses. A proxy must follow it.
+  enum class Effect : std::uint8_t {
+    kNone,
+    kSetsConnection,     // also if it fails
+    kMaySetConnection,   // only the subcommands that reply with a status
+    kMaySetNode,         // only the subcommands that reply with a status or a string
+    kBeginsTransaction,
+    kEndsTransaction,    // and every watch
+    kWatches,
+    kUnwatches,
+    kResets,             // all state of the connection
+    kSubscribes,         // afterwards, replies no longer correspond to requests
+    kUsesCursor,         // the argument after its keys, which only one node knows
+    kRunsSource,         // of a script, which the node then knows
+    kRunsDigest,
+    kFlushes,
+  };
+  Effect effect = Effect::kNone;
 
   bool fits(std::size_t args) const {
     const int count = static_cast<int>(args);

@@ -43,6 +43,12 @@ constexpr RespCommand script_command(std::string_view name) {
   RespCommand row = connection_command<kMember, kByDigest, kKind>(
       name, -3, RespCommand::kInMulti | RespCommand::kDatabase);
   row.kind = kKind;
+  row.effect = kByDigest ? RespCommand::Effect::kRunsDigest : RespCommand::Effect::kRunsSource;
+  return row;
+}
+
+constexpr RespCommand with(RespCommand::Effect effect, RespCommand row) {
+  row.effect = effect;
   return row;
 }
 
@@ -93,51 +99,64 @@ void reply_with_time(RespWriter& out) {
 
 std::span<const RespCommand> RespSession::connection_commands() {
   using enum RespCommand::Flag;
+  using enum RespCommand::Effect;
   static constexpr std::array kCommands{
-      connection_command<&RespSession::log_in>("auth", -2),
-      connection_command<&RespSession::capstan>("capstan", -2),
-      connection_command<&RespSession::client>("client", -2, kInMulti),
+      with(kSetsConnection, connection_command<&RespSession::log_in>("auth", -2)),
+      with(kMaySetConnection,
+           connection_command<&RespSession::capstan>("capstan", -2, kAboutLastWrite)),
+      with(kMaySetConnection, connection_command<&RespSession::client>("client", -2, kInMulti)),
       connection_command<&RespSession::describe, say_commands>("command", -1, kInMulti),
-      connection_command<&RespSession::config>("config", -2, kInMulti),
+      with(kMaySetNode, connection_command<&RespSession::config>("config", -2, kInMulti)),
       connection_command<&RespSession::dbsize>("dbsize", 1, kInMulti | kDatabase),
-      connection_command<&RespSession::discard>("discard", 1, kInMulti),
+      with(kEndsTransaction, connection_command<&RespSession::discard>("discard", 1, kInMulti)),
       connection_command<&RespSession::echo>("echo", 2, kInMulti),
       script_command<&RespSession::eval, false, Kind::kWrite>("eval"),
       script_command<&RespSession::eval, false, Kind::kRead>("eval_ro"),
       script_command<&RespSession::eval, true, Kind::kWrite>("evalsha"),
       script_command<&RespSession::eval, true, Kind::kRead>("evalsha_ro"),
-      connection_command<&RespSession::exec>("exec", 1, kInMulti),
-      connection_command<&RespSession::flush, true>("flushall", -1, kDatabase),
-      connection_command<&RespSession::flush, false>("flushdb", -1, kDatabase),
-      connection_command<&RespSession::hello>("hello", -1),
-      connection_command<&RespSession::scan, 'h'>("hscan", -3, kInMulti | kDatabase, 1),
+      with(kEndsTransaction, connection_command<&RespSession::exec>("exec", 1, kInMulti)),
+      with(kFlushes, connection_command<&RespSession::flush, true>("flushall", -1, kDatabase)),
+      with(kFlushes, connection_command<&RespSession::flush, false>("flushdb", -1, kDatabase)),
+      with(kSetsConnection, connection_command<&RespSession::hello>("hello", -1)),
+      with(kUsesCursor,
+           connection_command<&RespSession::scan, 'h'>("hscan", -3, kInMulti | kDatabase, 1)),
       connection_command<&RespSession::info>("info", -1, kInMulti),
       connection_command<&RespSession::describe, say_latency>("latency", -2, kInMulti),
-      connection_command<&RespSession::multi>("multi", 1, kInMulti),
+      with(kBeginsTransaction, connection_command<&RespSession::multi>("multi", 1, kInMulti)),
       connection_command<&RespSession::ping>("ping", -1, kInMulti | kSubscribed),
-      connection_command<&RespSession::listen, true>("psubscribe", -2, kSubscribed),
+      with(kSubscribes,
+           connection_command<&RespSession::listen, true>("psubscribe", -2, kSubscribed)),
       connection_command<&RespSession::publish>("publish", 3, kInMulti | kPublishes),
       connection_command<&RespSession::describe_channels>("pubsub", -2, kInMulti),
-      connection_command<&RespSession::listen, false>("punsubscribe", -1, kSubscribed),
+      with(kSubscribes,
+           connection_command<&RespSession::listen, false>("punsubscribe", -1, kSubscribed)),
       connection_command<&RespSession::quit>("quit", -1, kInMulti | kSubscribed),
-      connection_command<&RespSession::reset>("reset", 1, kInMulti | kSubscribed),
+      with(kResets, connection_command<&RespSession::reset>("reset", 1, kInMulti | kSubscribed)),
       connection_command<&RespSession::role>("role", 1, kInMulti),
-      connection_command<&RespSession::scan, '\0'>("scan", -2, kInMulti | kDatabase),
-      connection_command<&RespSession::script>("script", -2, kInMulti),
-      connection_command<&RespSession::select>("select", 2, kInMulti),
+      with(kUsesCursor,
+           connection_command<&RespSession::scan, '\0'>("scan", -2, kInMulti | kDatabase)),
+      with(kMaySetNode, connection_command<&RespSession::script>("script", -2, kInMulti)),
+      with(kSetsConnection, connection_command<&RespSession::select>("select", 2, kInMulti)),
       connection_command<&RespSession::sentinel>("sentinel", -2),
       connection_command<&RespSession::describe, say_slowlog>("slowlog", -2, kInMulti),
       connection_command<&RespSession::publish>("spublish", 3, kInMulti | kPublishes | kSharded),
-      connection_command<&RespSession::scan, 's'>("sscan", -3, kInMulti | kDatabase, 1),
-      connection_command<&RespSession::listen, true>("ssubscribe", -2, kSubscribed | kSharded),
-      connection_command<&RespSession::listen, true>("subscribe", -2, kSubscribed),
-      connection_command<&RespSession::listen, false>("sunsubscribe", -1, kSubscribed | kSharded),
+      with(kUsesCursor,
+           connection_command<&RespSession::scan, 's'>("sscan", -3, kInMulti | kDatabase, 1)),
+      with(kSubscribes,
+           connection_command<&RespSession::listen, true>("ssubscribe", -2, kSubscribed | kSharded)),
+      with(kSubscribes,
+           connection_command<&RespSession::listen, true>("subscribe", -2, kSubscribed)),
+      with(kSubscribes,
+           connection_command<&RespSession::listen, false>("sunsubscribe", -1, kSubscribed | kSharded)),
       connection_command<&RespSession::time>("time", 1, kInMulti),
-      connection_command<&RespSession::listen, false>("unsubscribe", -1, kSubscribed),
-      connection_command<&RespSession::unwatch>("unwatch", 1, kInMulti),
-      connection_command<&RespSession::wait>("wait", 3),
-      connection_command<&RespSession::watch>("watch", -2, kInMulti | kDatabase, -1),
-      connection_command<&RespSession::scan, 'z'>("zscan", -3, kInMulti | kDatabase, 1),
+      with(kSubscribes,
+           connection_command<&RespSession::listen, false>("unsubscribe", -1, kSubscribed)),
+      with(kUnwatches, connection_command<&RespSession::unwatch>("unwatch", 1, kInMulti)),
+      connection_command<&RespSession::wait>("wait", 3, kAboutLastWrite),
+      with(kWatches,
+           connection_command<&RespSession::watch>("watch", -2, kInMulti | kDatabase, -1)),
+      with(kUsesCursor,
+           connection_command<&RespSession::scan, 'z'>("zscan", -3, kInMulti | kDatabase, 1)),
   };
   return kCommands;
 }

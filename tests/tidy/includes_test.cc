@@ -89,6 +89,7 @@ const Library kLibraries[] = {
     {R"(crypt\.h)", R"(node/server/passwords\.cc)"},
     {R"(boost/.*)", R"(net/http/http_reader\.cc|core/util/sliced_task\.cc)"},
     {R"(simdjson\.h)", R"(lab/(check/history_read|report/replay|program/node_history)\.cc)"},
+    {R"(pugixml\.hpp)", R"(lab/program/junit\.cc)"},
     {R"(histedit\.h|editline/.*)", R"(lab/commands/line_editor\.cc)"},
     {R"(CLI/.*|toml\+\+/.*|toml\.hpp)", R"(node/config/toml_library\.h)"},
     {R"(openssl/.*)", R"(net/io/(tls_.*|sha256\.cc)|net/http/websocket\.cc|net/resp/resp_scripts\.cc)"},
@@ -99,7 +100,7 @@ const Library kLibraries[] = {
     {R"(lua\.hpp)", R"(lab/run/lua_sandbox\.cc|net/script/lua_sandbox\.h)"},
     {R"(msgpack/.*)", R"(net/script/lua_codecs\.cc)"},
     {R"(nlohmann/json_fwd\.hpp)",
-     R"(lab/run/incident_fields\.h|lab/bench/bench_(figures|tables)\.h)"},
+     R"(lab/run/incident_fields\.h|lab/bench/bench_(figures|tables)\.h|lab/program/test_report\.h)"},
     {R"(nlohmann/(?!json_fwd).*)",
      R"((net|node|cli|lab)/.*\.cc|datatypes/data_json\.cc|net/http/json_io\.h)"},
 };
