@@ -159,7 +159,7 @@ capstan_unit(capstan_lab load_and_checkers FILES lab/check/*.cc lab/bench/bench_
 capstan_unit(capstan_lab bench_apps FILES lab/bench/bench_app*.cc)
 capstan_unit(capstan_lab clients FILES lab/run/app_client.cc lab/run/client_transport.cc
   lab/run/history_recorder.cc lab/run/virtual_*.cc lab/run/workload.cc
-  lab/run/workload_synthetic.cc lab/run/typed_commands.cc)
+  lab/run/workload_synthetic.cc lab/run/typed_commands.cc lab/run/sent_requests.cc)
 capstan_unit(capstan_lab program_report COLD FILES lab/program/*_report.cc
   lab/program/program_*.cc lab/program/test_verdicts.cc lab/program/trial_judge.cc)
 capstan_unit(capstan_lab program COLD FILES lab/program/*.cc lab/commands/compare_program.cc
@@ -167,7 +167,8 @@ capstan_unit(capstan_lab program COLD FILES lab/program/*.cc lab/commands/compar
 capstan_unit(capstan_lab search COLD FILES lab/search/*.cc lab/run/key_prefixes.cc)
 capstan_unit(capstan_lab workload_file COLD FILES lab/run/workload_file.cc)
 capstan_unit(capstan_lab applications COLD FILES lab/run/workload_*.cc lab/run/replica_*.cc
-  lab/run/script_*.cc lab/run/lua_*.cc lab/run/deploy*.cc lab/run/experiment_*.cc)
+  lab/run/script_*.cc lab/run/lua_*.cc lab/run/deploy*.cc lab/run/experiment_*.cc
+  lab/run/faulty_store.cc)
 capstan_unit(capstan_lab workloads COLD FILES lab/workload_*.cc lab/report/sweep.cc
   lab/compare_*.cc)
 capstan_unit(capstan_lab commands COLD FILES lab/*.cc LOCAL Json)

@@ -20,11 +20,22 @@ std::optional<RunFailure> search_column(const WorkloadReport& report, WorkloadFi
   using Clock = std::chrono::steady_clock;
   const std::string label = column.deployment.label();
   if (!options.only_known) node::write_text(story, "searching  " + label + '\n');
-  options.on_progress = [&, last = Clock::now()](std::uint32_t done, std::uint32_t total) mutable {
+  auto last = Clock::now();
+  const auto show = [&](const std::string& done) {
     if (Clock::now() - last < std::chrono::seconds(3)) return;
     last = Clock::now();
-    node::write_text(stderr, "           " + part_of(done, total) + " trials\n");
+    node::write_text(stderr, "           " + done + '\n');
   };
+  options.on_order = [&](std::uint64_t done) { show(std::to_string(done) + " orders"); };
+  options.on_progress = [&](std::uint32_t done, std::uint32_t total) {
+    show(part_of(done, total) + " trials");
+  };
+  for (const WorkloadFigures& other : report.columns) {
+    if (other.search) options.evidence.absorb(other.search->evidence);
+    for (const InvariantResult& one : other.invariants) {
+      if (one.violations.operations > 0) options.evidence.add_violation(one.invariant.name);
+    }
+  }
   auto found = search_level(report.workload, report.plan, column.deployment, options);
   if (!found) {
     found.error().message.insert(0, "the search at " + label + ": ");

@@ -245,7 +245,14 @@ Json search_json(const WorkloadReport& report, const WorkloadFigures& f) {
         {{kind == UnreachedLimit::Kind::kCount ? "count" : "seconds", value},
          {"operation", operation.empty() ? Json() : Json(operation)}});
   }
-  for (std::size_t i = 0; i < kRisks.size(); ++i) json["faults"][kRisks[i]] = coverage.faults[i];
+  for (std::size_t i = 0; i < kRisks.size(); ++i)
+    json[is_client_risk(static_cast<Risk>(i)) ? "client_faults" : "faults"][kRisks[i]] =
+        coverage.faults[i];
+  const OrderCoverage& orders = f.search->orders;
+  json["orders"] = {{"completed", kOrderBounds[std::to_underlying(orders.completed)]},
+                    {"pairs", orders.pairs},
+                    {"run", orders.orders},
+                    {"skipped", orders.skipped}};
   for (const OperationCoverage& op : coverage.operations) {
     json["operations"].push_back({{"name", op.type.name},
                                   {"started", op.started},
@@ -270,6 +277,14 @@ Json search_json(const WorkloadReport& report, const WorkloadFigures& f) {
 void add_reasons(const Decision& decision, Json& json) {
   json["application_bug"] = decision.has_application_bug;
   json["warnings"] = decision.warnings;
+  json["advised"] = decision.advised != nullptr ? Json(decision.advised->deployment.key()) : Json();
+  json["gaps"] = Json::array();
+  for (const EvidenceGap& gap : decision.gaps) {
+    json["gaps"].push_back({{"kind", kEvidenceGaps[std::to_underlying(gap.kind)]},
+                            {"names", gap.names},
+                            {"lines", gap.lines},
+                            {"prefixes", gap.prefixes}});
+  }
   json["not_guaranteed"] =
       decision.choice != nullptr ? missing_guarantees(decision.choice->deployment) : "";
   json["rejected"] = Json::array();

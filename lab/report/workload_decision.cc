@@ -3,8 +3,10 @@
 #include <algorithm>
 #include <cstdint>
 #include <numeric>
+#include <set>
 #include <utility>
 
+#include "core/util/escape.h"
 #include "lab/report/formatted.h"
 #include "lab/report/workload_search.h"
 #include "node/config/terminal.h"
@@ -14,6 +16,25 @@ namespace {
 
 Spread latency_of(const WorkloadFigures* column) {
   return spread_of(column->runs, &RunSummary::latency_ms);
+}
+
+// A level that served nothing has no cost, so it is rejected first.
+double mean_latency(const WorkloadFigures& column) {
+  const Spread latency = latency_of(&column);
+  return latency.min >= 0 ? latency.mean : 0;
+}
+
+bool is_as_fast(const WorkloadFigures& column, const WorkloadFigures& other) {
+  return mean_latency(column) <= mean_latency(other) * 1.05 + 0.1;
+}
+
+bool is_as_available(const WorkloadFigures& column, const WorkloadFigures& other) {
+  return column.unserved() <= other.unserved();
+}
+
+bool lacks_measured_writes(const WorkloadFigures& column) {
+  return column.declares_writes && column.healthy.latency.writes.p50() < 0 &&
+         column.healthy.latency.reads.p50() >= 0;
 }
 
 std::string mean_latency_text(const WorkloadFigures* column) {
@@ -32,6 +53,48 @@ bool runs_workload(const WorkloadFigures& column) {
   };
   return column.verdict == Verdict::kYes && column.unsupported.empty() &&
          (column.search || (serves(column.writes) && serves(column.reads)));
+}
+
+// The search of the choice also speaks for a stronger level of its mode. Session tokens and a
+// staleness bound need a decision of the user, so those levels are not free.
+const WorkloadFigures& strongest_at_no_cost(const WorkloadReport& report,
+                                            const WorkloadFigures& choice) {
+  for (const WorkloadFigures& column : report.columns) {
+    const Deployment& level = column.deployment;
+    if (choice.deployment.is_weaker_than(level) && !level.uses_tokens() && !level.is_bounded() &&
+        !column.is_broken() && runs_workload(column) && !lacks_measured_writes(choice) &&
+        is_as_fast(column, choice) && is_as_available(column, choice))
+      return column;
+  }
+  return choice;
+}
+
+void advise(const WorkloadReport& report, Decision& decision) {
+  decision.advised = &strongest_at_no_cost(report, *decision.choice);
+  decision.keyspaces =
+      advise_keyspaces(report.workload, *decision.choice, decision.advised->deployment);
+  for (const EvidenceGap& gap : decision.gaps) {
+    decision.warnings.push_back(gap_warning(report.workload, gap));
+    std::erase_if(decision.keyspaces, [&](const KeyspaceAdvice& keyspace) {
+      return std::ranges::find_first_of(keyspace.holds, gap.prefixes) != keyspace.holds.end();
+    });
+  }
+  if (decision.gaps.empty())
+    decision.commands = {"capstan serve " + decision.advised->deployment.flags()};
+  for (const KeyspaceAdvice& keyspace : decision.keyspaces)
+    decision.commands.push_back(keyspace.command);
+}
+
+std::string gap_sentence(const Decision& decision) {
+  std::set<std::string> prefixes;
+  for (const EvidenceGap& gap : decision.gaps)
+    prefixes.insert(gap.prefixes.begin(), gap.prefixes.end());
+  const bool is_short = !prefixes.empty() && prefixes.size() <= 8 && !prefixes.contains("");
+  return " No command deploys " +
+         (is_short ? "the keys under " +
+                         escape_controls(node::listed({prefixes.begin(), prefixes.end()}))
+                   : "the affected keys") +
+         "; see the warnings.";
 }
 
 std::string costs_of(const WorkloadFigures& choice, const WorkloadFigures& fastest) {
@@ -60,7 +123,7 @@ std::string gap_in_search(const WorkloadReport& report, const WorkloadFigures& c
   if (2 * coverage.undecided > coverage.trials) return "most trials were undecided";
   for (std::size_t i = 0; i < kRisks.size() && coverage.undecided > 0; ++i) {
     const auto risk = static_cast<Risk>(i);
-    const bool applies = !report.workload.accepted.contains(risk) &&
+    const bool applies = !report.workload.accepted.contains(risk) && !is_client_risk(risk) &&
                          (risk != Risk::kDiskLoss || report.plan.nodes > 2);
     if (applies && coverage.faults[i] == 0)
       return "no trial with " + risk_phrase(risk) + " was decided";
@@ -86,7 +149,7 @@ std::string risk_advice(const WorkloadReport& report, const Decision& decision) 
     if (column->counterexample() == nullptr || !column->violated().empty()) continue;
     for (const TrialStep& step : column->counterexample()->trial) {
       const Risk risk = step.risk().value_or(Risk::kPartition);
-      if (risk < Risk::kClockOffset) continue;
+      if (risk <= Risk::kCrash) continue;
       return text + " The counterexample for " + column->deployment.label() + " needs " +
              risk_phrase(risk) + "; --accept=" + std::string(kRisks[std::to_underlying(risk)]) +
              " accepts that risk.";
@@ -99,6 +162,9 @@ std::string conditions_of(const WorkloadReport& report, const Decision& decision
   const WorkloadFigures& choice = *decision.choice;
   const Deployment& chosen = choice.deployment;
   std::string text;
+  if (decision.advised != &choice)
+    text += ' ' + decision.advised->deployment.label() +
+            " was as fast and as available, and guarantees more, so the commands use it.";
   std::vector<std::string> ties;
   for (const WorkloadFigures* tie : decision.ties) {
     if (!chosen.is_weaker_than(tie->deployment)) ties.push_back(tie->deployment.label());
@@ -107,10 +173,12 @@ std::string conditions_of(const WorkloadReport& report, const Decision& decision
     text += " The latency difference to " + node::listed(ties) + " is within the spread over " +
             std::to_string(report.seeds()) + " seeds.";
   if (chosen.model == DataModel::kCrdt) text += " The application must use the CRDT commands.";
-  if (chosen.uses_tokens()) text += " Its clients must pass their session tokens.";
+  if (decision.advised->deployment.uses_tokens())
+    text += " Its clients must pass their session tokens.";
   if (chosen.mode() == Mode::kCp && report.plan.leader && !report.plan.links.regions.empty())
     text += " The leader was in " + report.plan.links.region_of(*report.plan.leader) + '.';
-  if (chosen.level > ComparedLevel::kApQuorum && decision.keyspaces.size() > 1)
+  if (decision.advised->deployment.level > ComparedLevel::kApQuorum &&
+      decision.keyspaces.size() > 1)
     text += " Causal order holds only within one keyspace.";
   for (const KeyspaceAdvice& keyspace : decision.keyspaces)
     text += keyspace.note.empty() ? "" : ' ' + keyspace.note;
@@ -139,7 +207,11 @@ void explain_no_level(const WorkloadReport& report, const std::string& goal, Dec
     decision.has_application_bug = true;
     decision.text += " The application or its invariant has a bug, because even CP " +
                      rejection_reason(first) + '.';
-    if (first.counterexample() != nullptr) decision.example = &first;
+    if (first.counterexample() != nullptr) {
+      decision.example = &first;
+      if (const std::string note = forced_draws_note(*first.counterexample()); !note.empty())
+        decision.text += ' ' + note;
+    }
   }
   decision.text += risk_advice(report, decision);
 }
@@ -148,17 +220,20 @@ void explain_no_level(const WorkloadReport& report, const std::string& goal, Dec
 
 std::vector<std::size_t> cheapest_first(const WorkloadReport& report) {
   const auto& columns = report.columns;
-  const auto cost = [&](std::size_t i) {
-    const Spread latency = latency_of(&columns[i]);
-    return latency.min >= 0 ? latency.mean : 0;  // a level that served nothing is rejected first
-  };
+  const auto cost = [&](std::size_t i) { return mean_latency(columns[i]); };
   std::vector<std::size_t> left(columns.size()), order;
   std::iota(left.begin(), left.end(), 0U);
   std::ranges::stable_sort(left, std::greater(),
                            [&](std::size_t i) { return columns[i].deployment.level; });
   while (!left.empty()) {
-    const double limit = cost(std::ranges::min(left, {}, cost)) * 1.05 + 0.1;
-    std::size_t next = *std::ranges::find_if(left, [&](std::size_t i) { return cost(i) <= limit; });
+    const WorkloadFigures& fastest = columns[std::ranges::min(left, {}, cost)];
+    std::size_t next =
+        *std::ranges::find_if(left, [&](std::size_t i) { return is_as_fast(columns[i], fastest); });
+    const auto cp = std::ranges::find_if(left, [&](std::size_t i) {
+      return columns[i].deployment.mode() == Mode::kCp && is_as_fast(columns[i], fastest) &&
+             is_as_available(columns[i], columns[next]) && !lacks_measured_writes(columns[next]);
+    });
+    if (cp != left.end()) next = *cp;
     const auto weaker = std::ranges::find_if(left, [&](std::size_t i) {
       return columns[i].deployment.is_weaker_than(columns[next].deployment);
     });
@@ -229,6 +304,7 @@ Decision decide(const WorkloadReport& report) {
     const Coverage& coverage = choice->search->coverage;
     trials = " and in " + std::to_string(coverage.trials - coverage.undecided) +
              " trials that tried to break it";
+    decision.gaps = choice->search->evidence.gaps(report.workload.script);
     for (const OperationCoverage& op : coverage.operations) {
       if (op.type.is_enabled && op.completed == 0)
         decision.warnings.push_back('"' + op.type.name +
@@ -239,22 +315,23 @@ Decision decide(const WorkloadReport& report) {
       trials += ", but it MAY BE UNSAFE beyond the bounds of the search";
       decision.warnings.push_back(unreached_warning(coverage));
     }
+    if (!decision.gaps.empty())
+      trials += coverage.unreached.empty() ? ", but the EVIDENCE IS INCOMPLETE"
+                                           : ", and the EVIDENCE IS INCOMPLETE";
+    trials += '.' + (decision.gaps.empty() ? "" : gap_sentence(decision)) + " The search ran " +
+              orders_phrase(choice->search->orders);
   }
-  if (choice->declares_writes && choice->healthy.latency.writes.p50() < 0 &&
-      choice->healthy.latency.reads.p50() >= 0) {
+  if (lacks_measured_writes(*choice)) {
     decision.warnings.emplace_back(
         "No write was measured on a healthy cluster, so the levels are ranked by their reads. "
         "Among equals, the weaker level is first. Raise --duration or --rate to measure writes.");
   }
   decision.choice = choice;
-  decision.keyspaces = advise_keyspaces(report.workload, *choice);
+  advise(report, decision);
   decision.text = choice->deployment.label() + " is the fastest level that " + goal + trials +
-                  ". Its mean latency was " + mean_latency_text(choice) + '.' +
+                  ". The mean latency was " + mean_latency_text(choice) + '.' +
                   costs_of(*choice, report.columns[order.front()]) +
                   conditions_of(report, decision);
-  decision.commands = {"capstan serve " + choice->deployment.flags()};
-  for (const KeyspaceAdvice& keyspace : decision.keyspaces)
-    decision.commands.push_back(keyspace.command);
   return decision;
 }
 

@@ -21,9 +21,9 @@ std::string shared_prefix(const KeyPrefixes::Group& group) {
 }  // namespace
 
 std::vector<KeyspaceAdvice> advise_keyspaces(const Workload& workload,
-                                             const WorkloadFigures& column) {
+                                             const WorkloadFigures& column,
+                                             const Deployment& level) {
   constexpr std::size_t kNamesMax = 8;
-  const Deployment& level = column.deployment;
   KeyPrefixes prefixes = column.prefixes;
   if (column.search) prefixes.add(column.search->coverage.prefixes);
   // The datasets of a mix are independent.

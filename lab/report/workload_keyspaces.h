@@ -16,7 +16,9 @@ struct KeyspaceAdvice {
   bool needs_renaming = false;          // they have no common prefix
   std::string command = {}, note = {};
 };
+// `column` supplies the prefixes.
 std::vector<KeyspaceAdvice> advise_keyspaces(const Workload& workload,
-                                             const WorkloadFigures& column);
+                                             const WorkloadFigures& column,
+                                             const Deployment& level);
 
 }  // namespace capstan::lab

@@ -194,6 +194,9 @@ std::string client_assumptions(const WorkloadReport& report) {
           ". It never repeats a write whose outcome is unknown. Latency includes the retries. ";
   text += report.workload.script.empty() ? "A read-modify-write" : "db.read_for_update";
   text += " uses compare-and-set in CP mode, and is not atomic in AP mode.";
+  text +=
+      " A write counts as lost if the store discarded it, or if a client overwrote it without "
+      "having read it. The second can happen at any level.";
   if (std::ranges::any_of(report.columns, &WorkloadFigures::lost_is_lower_bound))
     text += " Lost writes are a lower bound for commands other than SET and MSET.";
   if (report.workload.has_crdt_variant && report.workload.script.empty())
@@ -265,7 +268,8 @@ std::string violations_html(const WorkloadReport& report) {
 AnswerLayout::Level level_row(const WorkloadFigures& f, const Decision& decision) {
   using enum AnswerLayout::Level::State;
   const bool is_rejected = std::ranges::count(decision.rejected, &f) > 0;
-  const std::string searched = &f != decision.tested ? "not fully searched"
+  const std::string searched = &f != decision.tested    ? "not fully searched"
+                               : !decision.gaps.empty() ? "the evidence is incomplete"
                                : f.search->coverage.unreached.empty()
                                    ? "passed the search"
                                    : "may be unsafe beyond the bounds of the search";
@@ -285,6 +289,7 @@ AnswerLayout workload_layout(const WorkloadReport& report) {
   AnswerLayout layout{.answer = decision.text,
                       .warnings = decision.warnings,
                       .commands = decision.commands,
+                      .has_cluster_command = decision.gaps.empty(),
                       .chart_caption =
                           "A bar shows the mean healthy latency. The full search ends at the first "
                           "level that passes it."};

@@ -15,55 +15,6 @@
 namespace capstan::lab {
 namespace {
 
-std::string listed_nodes(const Side& nodes) {
-  std::vector<std::string> names;
-  for (const std::uint32_t node : std::set(nodes.begin(), nodes.end()))
-    names.push_back(node_name(node));
-  return node::listed(names);
-}
-
-std::string long_time_text(double seconds) {
-  if (seconds >= 2 * 86'400) return formatted("%.0f days", seconds / 86'400);
-  if (seconds >= 3600) return formatted("%.1f hours", seconds / 3600);
-  return formatted(seconds < 10 ? "%.1f s" : "%.0f s", seconds);
-}
-
-std::string failover_text(const TrialOperation& op) {
-  if (op.route.size() < 2) return "";
-  return " and fails over to " + node_name(op.route[1]) +
-         (op.route.back() == op.route[1] ? "" : ", finally to " + node_name(op.route.back()));
-}
-
-std::string fault_sentence(const TrialStep& step) {
-  using enum TrialStep::Kind;
-  const std::string nodes = listed_nodes(step.nodes);
-  const bool is_one = step.nodes.size() == 1;
-  switch (step.kind) {
-    case kCut:
-      return "A partition separates " + nodes + " from the other nodes.";
-    case kLag:
-      return "Messages from " + node_name(step.nodes.front()) + " to " +
-             listed_nodes({step.nodes.begin() + 1, step.nodes.end()}) + " take " +
-             duration_text(step.time) + " longer.";
-    case kKill:
-      return nodes + (is_one ? " crashes." : " crash.");
-    case kClock:
-      return "The clock of " + nodes + " is " + duration_text(std::abs(step.time)) +
-             (step.time < 0 ? " behind." : " ahead.");
-    case kWipe:
-      return nodes + (is_one ? " stops and loses its disk." : " stop and lose their disks.");
-    default:
-      return "The network heals, and stopped nodes restart.";
-  }
-}
-
-std::string ending_of(const TrialOperation& op) {
-  if (op.end == Operation::kNever) return "unfinished";
-  return std::string(op.completion == Completion::kDeclined ? "declined"
-                                                            : capstan::to_text(op.outcome)) +
-         " after " + duration_text(op.end - op.start);
-}
-
 // "2 x book with a partition"
 std::string counterexample_summary(const Counterexample& found, const Coverage& coverage) {
   std::map<std::uint32_t, int> counts;
@@ -123,57 +74,28 @@ std::string tested_faults(const Coverage& coverage) {
          (parts.empty() ? "" : ", including " + node::listed(parts)) + '.';
 }
 
-}  // namespace
-
-std::vector<StoryStep> trial_story(const SearchTrial& trial, const TrialRecord& result,
-                                   const std::vector<OperationType>& types) {
-  std::vector<StoryStep> story;
-  for (std::size_t i = 0; i < result.step_times.size(); ++i) {
-    if (trial[i].kind > TrialStep::Kind::kWait)
-      story.push_back({result.step_times[i], fault_sentence(trial[i])});
-    if (trial[i].kind == TrialStep::Kind::kWait && trial[i].time > kSimulatedWaitMax)
-      story.push_back({result.step_times[i], long_time_text(in_seconds(trial[i].time)) + " pass."});
-    const auto count = std::ranges::count(result.operations, i, &TrialOperation::step);
-    for (const TrialOperation& op : result.operations) {
-      if (op.step != i) continue;
-      const Micros pause = trial[i].op.pause;
-      const std::string action =
-          '"' + types[op.type].name + "\" at " + node_name(op.route.front()) +
-          (pause > 0 ? " with " + flag_duration(pause) + " between requests" : "");
-      if (op.repetition == 0 || op.repetition + 1 == count || count == 3) {
-        story.push_back({op.start,
-                         "User " + std::to_string(op.user + 1) + " runs " + action +
-                             failover_text(op) + ": " + ending_of(op) + '.',
-                         op.transcript});
-      } else if (op.repetition == 1) {
-        story.push_back(
-            {op.start, action + " succeeds " + std::to_string(count - 2) + " more times."});
-      }
-    }
-  }
-  std::ranges::stable_sort(story, {}, &StoryStep::at);
-  return story;
-}
-
-std::vector<StoryStep> counterexample_story(const WorkloadFigures& column) {
+std::vector<OperationType> types_of(const WorkloadFigures& column) {
   std::vector<OperationType> types;
   for (const OperationCoverage& op : column.search->coverage.operations) types.push_back(op.type);
-  return trial_story(column.counterexample()->trial, column.counterexample()->result, types);
+  return types;
 }
 
-std::string story_text(const std::vector<StoryStep>& story) {
-  std::string text;
-  const auto time_of = [](const StoryStep& step) {
-    return formatted("%8.3f s  ", in_seconds(step.at));
-  };
-  for (const StoryStep& step : story) {
-    const std::size_t width = time_of(story.back()).size();
-    text += std::string(width - time_of(step).size(), ' ') + time_of(step) + step.text + '\n';
-    if (step.requests.empty()) continue;
-    for (const std::string& line : node::wrap_words(step.requests, 66))
-      text += std::string(width + 2, ' ') + line + '\n';
+// "lines 4 to 6 and 9"
+std::string lines_text(const std::vector<std::uint32_t>& lines) {
+  std::vector<std::string> runs;
+  for (std::size_t first = 0, last = 0; first < lines.size(); first = ++last) {
+    while (last + 1 < lines.size() && lines[last + 1] == lines[last] + 1) ++last;
+    runs.push_back(std::to_string(lines[first]) +
+                   (last > first ? " to " + std::to_string(lines[last]) : ""));
   }
-  return text;
+  return (lines.size() == 1 ? "line " : "lines ") + node::listed(runs);
+}
+
+}  // namespace
+
+std::vector<StoryStep> counterexample_story(const WorkloadFigures& column) {
+  return trial_story(column.counterexample()->trial, column.counterexample()->result,
+                     types_of(column));
 }
 
 std::string trial_conclusion(const TrialRecord& result) {
@@ -188,7 +110,13 @@ std::string trial_conclusion(const TrialRecord& result) {
 }
 
 std::string replay_command(const WorkloadReport& report, const WorkloadFigures& column) {
-  return report.replay_command + " --levels " + column.deployment.name() + " --replay " +
+  std::string command = report.replay_command;
+  if (const std::optional<std::uint64_t> seed = column.counterexample()->seed) {
+    constexpr std::string_view kFlag = " --seed ";
+    const std::size_t at = command.find(kFlag) + kFlag.size();
+    command.replace(at, command.find(' ', at) - at, std::to_string(*seed));
+  }
+  return command + " --levels " + column.deployment.name() + " --replay " +
          trial_text(column.counterexample()->trial);
 }
 
@@ -200,14 +128,11 @@ std::string counterexample_text(const WorkloadReport& report, const WorkloadFigu
 }
 
 std::string counterexample_html(const WorkloadReport& report, const WorkloadFigures& column) {
-  std::string html = "<div class=\"card\"><ol class=\"story\">";
-  for (const StoryStep& step : counterexample_story(column)) {
-    html += "<li><span class=\"faint\">" + formatted("%.3f s", in_seconds(step.at)) + "</span> " +
-            escaped(step.text) +
-            (step.requests.empty() ? "" : "<pre>" + escaped(step.requests) + "</pre>") + "</li>";
-  }
-  return html + "</ol><p class=\"bad\">" +
-         escaped("The run " + trial_conclusion(column.counterexample()->result)) + ".</p>" +
+  const Counterexample& found = *column.counterexample();
+  const std::string drawing =
+      sequence_html(trial_diagram(found.trial, found.result, types_of(column), report.plan.nodes));
+  return "<div class=\"card\">" + drawing + "<p class=\"bad\">" +
+         escaped("The run " + trial_conclusion(found.result)) + ".</p>" +
          report_note("To replay it:") + "<pre>" + escaped(replay_command(report, column)) +
          "</pre></div>\n";
 }
@@ -240,9 +165,50 @@ std::string unreached_warning(const Coverage& coverage) {
          ". If an invariant depends on it, scale it down and compare again.";
 }
 
+std::string gap_warning(const Workload& workload, const EvidenceGap& gap) {
+  const std::string first = '"' + gap.names.front() + '"';
+  if (gap.kind == EvidenceGap::Kind::kInvariantNeverFailed)
+    return "The invariant " + first +
+           " never failed, even against a store that drops, repeats or misreports writes. Check "
+           "that it tests what the operations do.";
+  if (gap.kind == EvidenceGap::Kind::kLinesNeverRan)
+    return "The operation " + first + " never ran " + lines_text(gap.lines) + " of " +
+           escape_controls(workload.script_path) +
+           ". Add initial data or an operation that reaches this code.";
+  const std::string& prefix = *gap.prefixes.begin();
+  return (gap.names.front() == gap.names.back()
+              ? "Two runs of " + first
+              : "The operations " + first + " and \"" + gap.names.back() + '"') +
+         " never met on a key" + (prefix.empty() ? "" : " under " + escape_controls(prefix)) +
+         ". Derive the keys that can be equal from draws of one range.";
+}
+
+std::string orders_phrase(const OrderCoverage& orders) {
+  const std::string count = std::to_string(orders.orders) + " orders of two operations";
+  if (orders.completed == OrderCoverage::Bound::kOneFault)
+    return "all " + count + " with up to one fault";
+  return "only " + count + ", which did not complete those " +
+         (orders.completed == OrderCoverage::Bound::kNoFault ? "with one fault"
+                                                             : "without a fault");
+}
+
+std::string forced_draws_note(const Counterexample& found) {
+  constexpr std::int64_t kUnlikely = 100'000'000;  // values
+  std::map<std::pair<std::int64_t, std::int64_t>, const TrialOperation*> drawn;
+  for (const TrialOperation& op : found.result.operations) {
+    for (const Draw& draw : op.draws) {
+      if (draw.high - draw.low + 1 >= kUnlikely &&
+          drawn.try_emplace({draw.value, draw.high}, &op).first->second != &op)
+        return "The search made two operations draw the same random number. Build a value that "
+               "must be unique from op.id.";
+    }
+  }
+  return "";
+}
+
 std::string risk_phrase(Risk risk) {
-  return std::array{"a partition", "replication lag", "a crash", "a clock offset",
-                    "a lost disk"}[std::to_underlying(risk)];
+  return std::array{"a partition",    "replication lag", "a crash",    "a client crash",
+                    "a client pause", "a clock offset",  "a lost disk"}[std::to_underlying(risk)];
 }
 
 std::string missing_guarantees(const Deployment& deployment) {
@@ -266,8 +232,13 @@ std::string missing_guarantees(const Deployment& deployment) {
 std::vector<std::vector<std::string>> tested_rows(const WorkloadReport& report,
                                                   const WorkloadFigures& column) {
   const Coverage& coverage = column.search->coverage;
+  const OrderCoverage& orders = column.search->orders;
   std::vector<std::vector<std::string>> rows{
       {"Trials", tested_faults(coverage)},
+      {"Orders", "The trials include " + orders_phrase(orders) + ". They cover " +
+                     std::to_string(orders.pairs) + (orders.pairs == 1 ? " way" : " ways") +
+                     " in which two operations meet. " + std::to_string(orders.skipped) +
+                     " equivalent orders were skipped."},
       {"Operations", tested_operations(report.workload, column)}};
   rows.push_back(
       {"Bounds", "A trial repeated an operation up to " +
@@ -279,7 +250,8 @@ std::vector<std::vector<std::string>> tested_rows(const WorkloadReport& report,
   std::vector<std::string> untested;
   for (std::size_t i = 0; i < kRisks.size(); ++i) {
     const auto risk = static_cast<Risk>(i);
-    if (coverage.faults[i] == 0)
+    if (coverage.faults[i] == 0 &&
+        (!is_client_risk(risk) || report.workload.accepted.contains(risk)))
       untested.push_back(risk_phrase(risk) +
                          (report.workload.accepted.contains(risk) ? " (accepted)" : ""));
   }

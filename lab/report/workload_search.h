@@ -5,20 +5,12 @@
 #include <vector>
 
 #include "lab/report/report_page.h"
+#include "lab/report/trial_story.h"
 #include "lab/report/workload_figures.h"
 
 namespace capstan::lab {
 
-struct StoryStep {
-  Micros at = 0;
-  std::string text = {};
-  std::string requests = {};  // with their replies
-};
-// The steps in the order of their start. Repetitions show only the first and the last.
-std::vector<StoryStep> trial_story(const SearchTrial& trial, const TrialRecord& result,
-                                   const std::vector<OperationType>& types);
 std::vector<StoryStep> counterexample_story(const WorkloadFigures& column);
-std::string story_text(const std::vector<StoryStep>& story);
 // "violates "no double booking": seat/4 was sold twice"
 std::string trial_conclusion(const TrialRecord& result);
 
@@ -31,6 +23,11 @@ std::string counterexample_html(const WorkloadReport& report, const WorkloadFigu
 std::string rejection_reason(const WorkloadFigures& column);
 // It is empty if the search reached every limit that it found.
 std::string unreached_warning(const Coverage& coverage);
+std::string gap_warning(const Workload& workload, const EvidenceGap& gap);
+// "all 312 orders of two operations with up to one fault"
+std::string orders_phrase(const OrderCoverage& orders);
+// It is empty unless the search gave two operations the same result of an unlikely draw.
+std::string forced_draws_note(const Counterexample& found);
 // "a lost disk"
 std::string risk_phrase(Risk risk);
 std::string missing_guarantees(const Deployment& deployment);

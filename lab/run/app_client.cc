@@ -8,6 +8,7 @@
 #include "core/util/check.h"
 #include "engine/request_keys.h"
 #include "engine/request_traits.h"
+#include "lab/run/sent_requests.h"
 #include "lab/run/typed_commands.h"
 
 namespace capstan::lab {
@@ -125,13 +126,22 @@ void AppClient::launch(ExecutedOperation op, const Program& program) {
   program(stored);
 }
 
-void AppClient::send(ExecutedOperation& op, TxnRequest txn, Continuation then, bool for_update) {
+void AppClient::send(ExecutedOperation& op, TxnRequest txn, Continuation then, bool for_update,
+                     std::string text) {
   Call& call = calls_.at(&op);
   CAPSTAN_ASSERT(!call.then && !(for_update && call.written));
   call.txn = std::move(txn);
   call.then = std::move(then);
   call.for_update = for_update && nodes_.mode() == Mode::kCp;
-  after(op.requests.empty() ? 0 : op.pause, [this, &call] { transmit(call); });
+  pass_gate(op, [this, &call, text = std::move(text)] {
+    if (call.op.is_chosen)
+      call.op.sent.push_back({.text = text.empty() ? request_text(call.txn) : text});
+    after(call.op.requests.empty() ? 0 : call.op.pause, [this, &call] { transmit(call); });
+  });
+}
+
+void AppClient::pass_gate(ExecutedOperation& op, std::function<void()> next) {
+  gate ? gate(op, std::move(next)) : next();
 }
 
 // Without a token, the guarantees of a session end with its connection.
@@ -194,8 +204,18 @@ void AppClient::transmit(Call& call) {
       recorder_.begin({.client = session_at(user, node), .node = node, .start = now()}, call.txn);
   for (const auto& [index, command] : entries) op.requests.push_back(index);
   if (op.key.empty()) op.key = recorder_[entries.at(0).first].key;
+  if (op.is_chosen) {
+    SentRequest& sent = op.sent.back();
+    sent.attempts.push_back({.node = node, .start = now()});
+    sent.accesses.clear();
+    for (const auto& [index, command] : entries)
+      sent.accesses.push_back(access_of(recorder_[index]));
+    for (const Compare& guard : std::get<TxnRequest>(request.body).compare)
+      sent.accesses.push_back({guard.range.key});
+  }
   round_trip(op, std::move(request), [this, &call, entries, writes](ClientReply& reply) {
     recorder_.end(entries, reply, now());
+    if (call.op.is_chosen) record_reply(reply, now(), call.op.sent.back());
     if (!progress_.failure) on_reply(call, reply, writes);
   });
 }
@@ -259,6 +279,11 @@ void AppClient::retry(Call& call, Completion otherwise) {
 }
 
 void AppClient::finish(ExecutedOperation& op, Completion completion) {
+  if (!gate || completion > Completion::kDeclined) return complete(op, completion);
+  gate(op, [this, &op, completion] { complete(op, completion); });
+}
+
+void AppClient::complete(ExecutedOperation& op, Completion completion) {
   const std::optional<Outcome> written = calls_.at(&op).written;
   calls_.erase(&op);
   op.end = now();

@@ -51,9 +51,14 @@ class AppClient {
   void reset_routing(std::uint32_t home) { routing_.return_home(home); }
   // Calls `then` with the result, or finishes the operation as unserved. In CP mode, the next write
   // after a read `for_update` applies only if the keys that were read have not changed.
-  void send(ExecutedOperation& op, TxnRequest txn, Continuation then, bool for_update = false);
+  // `text` replaces the default description of a chosen operation's request.
+  void send(ExecutedOperation& op, TxnRequest txn, Continuation then, bool for_update = false,
+            std::string text = {});
   void finish(ExecutedOperation& op, Completion completion);
   Program on_finish;  // optional
+  // Optional. It is called before each request and before a served operation finishes. The
+  // operation continues when `next` is called.
+  std::function<void(ExecutedOperation&, std::function<void()> next)> gate;
 
   // In place of send(), for an operation that is itself one entry of the history. It sends the
   // request unchanged, without retry or failover, and passes any reply to `then`. The operation
@@ -89,6 +94,8 @@ class AppClient {
   };
 
   void launch(ExecutedOperation op, const Program& program);
+  void pass_gate(ExecutedOperation& op, std::function<void()> next);
+  void complete(ExecutedOperation& op, Completion completion);
   void round_trip(const ExecutedOperation& op, ClientRequest request, ReplyHandler then);
   void transmit(Call& call);
   void on_reply(Call& call, ClientReply& reply, bool writes);
@@ -134,6 +141,8 @@ class DeclaredApplication : public Application {
  public:
   virtual std::vector<OperationType> types() = 0;
   virtual void begin_chosen(const ChosenOperation& chosen) = 0;
+  // Later requests of a script meet a FaultyStore with this seed.
+  virtual void use_faulty_store(std::uint32_t /*seed*/) {}
 };
 
 }  // namespace capstan::lab

@@ -4,6 +4,8 @@
 #include <iterator>
 #include <utility>
 
+#include "lab/run/sent_requests.h"
+
 namespace capstan::lab {
 
 std::string key_prefix(std::string_view key) {
@@ -16,7 +18,8 @@ std::vector<KeyAccess> key_accesses(const ExecutedOperation& op, const History& 
   std::vector<KeyAccess> all;
   for (const std::size_t index : op.requests) {
     const Operation& request = history[index];
-    all.push_back({request.key, request.kind, request.outcome == Outcome::kFailed});
+    all.push_back(access_of(request));
+    all.back().failed = request.outcome == Outcome::kFailed;
   }
   return all;
 }

@@ -15,13 +15,6 @@ namespace capstan::lab {
 // Up to the first '/' or ':' inclusive, or up to the first digit. It can be empty.
 std::string key_prefix(std::string_view key);
 
-struct KeyAccess {
-  std::string key = {};
-  OpKind kind = OpKind::kGet;
-  bool failed = false;
-
-  bool writes() const { return kind != OpKind::kGet && kind != OpKind::kQuery; }
-};
 std::vector<KeyAccess> key_accesses(const ExecutedOperation& op, const History& history);
 
 class KeyPrefixes {

@@ -82,10 +82,28 @@ struct LuaSandbox::State {
     return nullptr;
   }
 
-  static void count_instructions(lua_State* lua, lua_Debug* frame) {
+  static int trace_lines(lua_State* lua) {
+    luaL_checktype(lua, 1, LUA_TTHREAD);
+    lua_sethook(lua_tothread(lua, 1), hook, LUA_MASKCOUNT | LUA_MASKLINE, kInstructionsPerHook);
+    return 0;
+  }
+
+  void record_line(lua_State* lua, lua_Debug* frame) {
+    lua_getinfo(lua, "S", frame);
+    if (frame->source[0] != '@') return;
+    ran.insert(static_cast<std::uint32_t>(frame->currentline));
+    if (!entered.emplace(frame->linedefined, frame->lastlinedefined).second) return;
+    lua_getinfo(lua, "L", frame);
+    for (lua_pushnil(lua); lua_next(lua, -2) != 0; lua_pop(lua, 1))
+      code.insert(static_cast<std::uint32_t>(lua_tointeger(lua, -2)));
+    lua_pop(lua, 1);
+  }
+
+  static void hook(lua_State* lua, lua_Debug* frame) {
     void* pointer = nullptr;
     lua_getallocf(lua, &pointer);
     State& state = *static_cast<State*>(pointer);
+    if (frame->event == LUA_HOOKLINE) return state.record_line(lua, frame);
     state.instructions += kInstructionsPerHook;
     if (state.instructions <= kInstructionsMax) return;
     for (int level = 0; state.exceeded.empty() && lua_getstack(lua, level, frame) != 0; ++level) {
@@ -95,7 +113,7 @@ struct LuaSandbox::State {
                        ": the script ran " + std::to_string(kInstructionsMax) +
                        " instructions without a request";
     }
-    lua_sethook(lua, count_instructions, LUA_MASKCOUNT, 1);  // so that pcall cannot continue
+    lua_sethook(lua, hook, LUA_MASKCOUNT, 1);  // so that pcall cannot continue
     lua_pushstring(lua, "instruction limit exceeded");
     lua_error(lua);
   }
@@ -103,6 +121,8 @@ struct LuaSandbox::State {
   std::size_t bytes = 0;
   std::uint64_t instructions = 0;
   std::string exceeded;
+  std::set<std::uint32_t> ran, code;
+  std::set<std::pair<int, int>> entered;  // the first and last line of each function in `code`
   lua_State* interpreter = lua_newstate(allocate, this);
 };
 
@@ -115,13 +135,20 @@ LuaSandbox::LuaSandbox(std::string_view runtime) : state_(std::make_unique<State
   }
   lua_register(lua, "uniform", hash_to_unit_interval);
   lua_register(lua, "log", log_line);
+  lua_register(lua, "trace_lines", State::trace_lines);
   const int error = luaL_loadbuffer(lua, runtime.data(), runtime.size(), "=runtime");
   CAPSTAN_ASSERT(error == 0);
   lua_call(lua, 0, 0);
-  lua_sethook(lua, State::count_instructions, LUA_MASKCOUNT, kInstructionsPerHook);
+  lua_sethook(lua, State::hook, LUA_MASKCOUNT, kInstructionsPerHook);
 }
 
 LuaSandbox::~LuaSandbox() { lua_close(state_->interpreter); }
+
+void LuaSandbox::take_lines(std::set<std::uint32_t>& ran, std::set<std::uint32_t>& code) {
+  ran.merge(std::exchange(state_->ran, {}));
+  code.merge(std::exchange(state_->code, {}));
+  state_->entered.clear();
+}
 
 Result<LuaList> LuaSandbox::call(const char* function, const LuaList& arguments) {
   struct Call {

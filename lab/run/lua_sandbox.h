@@ -5,6 +5,7 @@
 
 #include <cstdint>
 #include <memory>
+#include <set>
 #include <string_view>
 #include <vector>
 
@@ -25,12 +26,15 @@ class LuaSandbox {
   // `runtime` is trusted Lua code that defines global functions. It gets the base, table, string,
   // math and debug libraries, and must give other code an environment without the unsafe parts.
   // It also gets log(text), and uniform(text), which hashes to a number in [0, 1).
+  // trace_lines(coroutine) records which lines of loaded files the coroutine executes.
   explicit LuaSandbox(std::string_view runtime);
   LuaSandbox(const LuaSandbox&) = delete;
   ~LuaSandbox();
 
   // The function returns strings, numbers, booleans or lists of them. A boolean becomes 0 or 1.
   Result<LuaList> call(const char* function, const LuaList& arguments);
+  // Adds the lines that were recorded since the last call, and all lines of their functions.
+  void take_lines(std::set<std::uint32_t>& ran, std::set<std::uint32_t>& code);
 
  private:
   struct State;

@@ -13,6 +13,8 @@
 
 #include "core/util/hash.h"
 #include "datatypes/script_call.h"
+#include "engine/request_keys.h"
+#include "lab/run/faulty_store.h"
 #include "lab/run/script_commands.h"
 #include "lab/run/script_numbers.h"
 #include "lab/run/script_runtime.h"
@@ -34,11 +36,12 @@ class ScriptApplication final : public DeclaredApplication {
       : plan_(plan), client_(client), run_(run), rng_(plan.seed) {
     client.recorder().abbreviate = recorded_form;
     client.on_finish = [this](ExecutedOperation& op) {
-      if (const auto open = unanswered_.extract(&op)) {
+      if (const auto open = unanswered_.extract(&op); open && !op.is_aborted) {
         transcribe(op, open.mapped()->transcript({}));
         if (!run_.unsupported.empty() && run_.refused_commands.empty())
           run_.refused_commands = open.mapped()->text();
       }
+      if (faulty_) faulty_->alter_outcome(op);
       if (!has_given_up_) check(script_.finish(op));
     };
     if (!check(script_.load(workload.script, workload.script_path,
@@ -62,6 +65,8 @@ class ScriptApplication final : public DeclaredApplication {
     ++arrivals_;
     start(chosen, true);
   }
+
+  void use_faulty_store(std::uint32_t seed) override { faulty_.emplace(seed); }
 
   void inspect() override {
     inspects_ = true;
@@ -93,6 +98,7 @@ class ScriptApplication final : public DeclaredApplication {
 
   void start(const ChosenOperation& chosen, bool sets_draws) {
     ExecutedOperation next{{.client = chosen.user, .node = chosen.node}};
+    next.is_chosen = sets_draws;
     next.pause = chosen.pause;
     next.name = types_.at(chosen.type).name;
     next.kind = types_[chosen.type].is_query ? OpKind::kQuery : OpKind::kUpdate;
@@ -141,8 +147,9 @@ class ScriptApplication final : public DeclaredApplication {
   }
 
   void proceed(Task task, const Result<ScriptStep>& step) {
-    if (!check(step)) return;
     ExecutedOperation* const op = task.op;
+    if (task.is_chosen) script_.add_lines(op->lines);
+    if (!check(step)) return;
     if (step->sleep) {
       note_command(*op, "sleep");
       transcribe(*op, "sleeps " + flag_duration(*step->sleep));
@@ -161,8 +168,11 @@ class ScriptApplication final : public DeclaredApplication {
       return proceed(task, script_.resume(op, {DataError{ok.error().context}}, client_.now()));
     task.has_written = task.has_written || commands->writes();
     ++task.requests;
-    const auto then = [this, task, op, commands](TxnResult& result) {
-      const LuaList replies = commands->replies(result);
+    if (task.is_chosen && commands->writes()) op->lines.before_write = op->lines.ran;
+    const FaultyStore::Report report = faulty_ ? misbehave(*step, *commands) : nullptr;
+    const auto then = [this, task, op, commands, report](TxnResult& result) {
+      LuaList replies = commands->replies(result);
+      if (task.is_chosen) op->sent.back().reply = replies_text(replies);
       Task next = task;
       std::string move;
       if (task.is_chosen) {
@@ -171,6 +181,7 @@ class ScriptApplication final : public DeclaredApplication {
         if (next.node != task.node) move = "at " + node_name(next.node) + ": ";
       }
       if (unanswered_.erase(op) > 0) transcribe(*op, move + commands->transcript(replies));
+      if (report) report(replies);
       proceed(next, script_.resume(op, {replies}, client_.now()));
     };
     if (op == nullptr)
@@ -183,7 +194,22 @@ class ScriptApplication final : public DeclaredApplication {
       note_command(*op, words.front());
       if (task.is_chosen) observe_command(words, unix_time(), op->observed);
     }
-    client_.send(*op, commands->transaction(), then, step->for_update);
+    client_.send(*op, commands->transaction(), then, step->for_update,
+                 task.is_chosen ? commands->text() : "");
+  }
+
+  // Replaces the commands with those that the faulty store executes.
+  FaultyStore::Report misbehave(const ScriptStep& step, ScriptCommands& commands) {
+    FaultyStore::Request request{step.commands, {}, commands.writes(), inspects_};
+    each_named_range(commands.transaction(),
+                     [&](const KeyBounds& key) { request.keys.push_back(key.from); });
+    FaultyStore::Report report = faulty_->alter(request);
+    ScriptCommands altered;
+    for (const auto& words : request.commands) {
+      if (!altered.add(words, rng_, unix_time())) return nullptr;
+    }
+    commands = std::move(altered);
+    return report;
   }
 
   // The level refuses a request of the set-up or of an invariant, so the script cannot continue.
@@ -213,6 +239,7 @@ class ScriptApplication final : public DeclaredApplication {
   WorkloadRun& run_;
   Rng rng_;
   ScriptRuntime script_;
+  std::optional<FaultyStore> faulty_;
   std::vector<OperationType> types_;
   std::uint64_t arrivals_ = 0;
   std::map<const ExecutedOperation*, std::shared_ptr<ScriptCommands>> unanswered_;

@@ -54,6 +54,15 @@ std::string reply_text(const LuaValue& reply) {
 
 }  // namespace
 
+std::string replies_text(const LuaList& replies) {
+  std::string text;
+  for (const LuaValue& reply : replies) {
+    if (text.size() >= 200) return escape_controls(text) + ", ...";
+    text += (text.empty() ? "" : ", ") + reply_text(reply);
+  }
+  return escape_controls(text);
+}
+
 Status ScriptCommands::add(const std::vector<std::string>& words, Rng& rng, Micros unix_time) {
   const std::string name = escape_controls(shortened(words.at(0)));
   const auto invalid = [&](const std::string& why) {

@@ -12,6 +12,9 @@
 
 namespace capstan::lab {
 
+// "1, nil"
+std::string replies_text(const LuaList& replies);
+
 class ScriptCommands {
  public:
   // The error says why a script cannot send the command. `rng` seeds commands such as SPOP.

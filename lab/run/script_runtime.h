@@ -48,6 +48,8 @@ class ScriptRuntime {
   Result<ScriptStep> start(const ExecutedOperation& op, const Input& input, Micros now);
   // `op` is null for the set-up and the invariants. A DataError is raised in the script.
   Result<ScriptStep> resume(const ExecutedOperation* op, const LuaValue& replies, Micros now);
+  // Call this after each step of a chosen operation.
+  void add_lines(ExecutedLines& lines) { lua_.take_lines(lines.ran, lines.code); }
   // Sets the draws of a chosen operation.
   Status finish(ExecutedOperation& op);
   // Call this when the invariants have returned.

@@ -337,6 +337,7 @@ function start_operation(id, index, user, start, micros, arrival, chosen)
     start = start / 1e6 }
   local new = new_task(id, definition.kind, definition.body, operations[id])
   new.arrival, new.chosen, is_trial = arrival, chosen, chosen ~= false
+  if chosen then trace_lines(new.thread) end
   return resume_task(id, nil, micros)
 end
 

@@ -26,6 +26,16 @@ constexpr Micros kVirtualSyncInterval = 100 * kMillisecond;
 
 MemberId member_at(int node) { return {static_cast<std::uint64_t>(node) + 1}; }
 
+bool carries_writes(const node::PeerMessage& message) {
+  if (const auto* raft = std::get_if<cp::Message>(&message)) {
+    const auto* append = std::get_if<cp::Append>(&raft->body);
+    return append != nullptr && !append->entries.empty();
+  }
+  const auto* gossip = std::get_if<ap::Message>(&message);
+  return gossip != nullptr && (std::holds_alternative<ap::Delta>(gossip->body) ||
+                               std::holds_alternative<ap::Relayed>(gossip->body));
+}
+
 }  // namespace
 
 class VirtualCluster::Network final : public sim::Network {
@@ -53,10 +63,22 @@ class VirtualCluster::Network final : public sim::Network {
   }
   void set_hole(int from, int to, bool hole) { ways_[index(from, to)].hole = hole; }
   void set_delay(int from, int to, Micros delay) { ways_[index(from, to)].delay = delay; }
+  void hold(int from, int to) { ways_[index(from, to)].holds = true; }
+  void release(int from, int to) {
+    Direction& way = ways_[index(from, to)];
+    way.holds = false;
+    for (auto& [number, message] : std::exchange(way.held, {})) {
+      if (number == connection(from, to))
+        fly(from, to, std::move(message), round_trip(from, to) / 2);
+    }
+  }
 
   // Returns the number of bytes that leave the sender. A shaped link counts its own.
   std::size_t send(int from, int to, const node::PeerMessage& message) {
-    if (!linked(from, to) || blocked(from, to)) return 0;
+    if (!linked(from, to) || blocked(from, to)) {
+      observe(from, to, message, std::nullopt);
+      return 0;
+    }
     const std::string frame = sim::encode(message);
     if (ways_[index(from, to)].hole && frame.size() > kHoleBytes) return frame.size();
     if (shaped_.is_shaped(from, to)) {
@@ -74,12 +96,26 @@ class VirtualCluster::Network final : public sim::Network {
     bool hole = false;  // for frames above kHoleBytes
     Micros delay = 0;
     Micros last_arrival = 0;
+    bool holds = false;
+    std::vector<std::pair<std::uint64_t, node::PeerMessage>> held;  // with their connections
   };
+
+  void observe(int from, int to, const node::PeerMessage& message, std::optional<Micros> transit) {
+    if (cluster_.on_replication && carries_writes(message))
+      cluster_.on_replication(static_cast<std::uint32_t>(from), static_cast<std::uint32_t>(to),
+                              transit);
+  }
 
   void fly(int from, int to, node::PeerMessage message, Micros distance) {
     Direction& way = ways_[index(from, to)];
+    if (way.holds) {
+      observe(from, to, message, std::nullopt);
+      way.held.emplace_back(connection(from, to), std::move(message));
+      return;
+    }
     const Micros transit = distance + cluster_.rng_.between(kFrameMin, kFrameMax);
     way.last_arrival = std::max(way.last_arrival, cluster_.time_.now() + transit + way.delay);
+    observe(from, to, message, way.last_arrival - cluster_.time_.now());
     cluster_.time_.at(way.last_arrival, [this, from, to, m = std::move(message),
                                          number = connection(from, to)]() mutable {
       if (linked(from, to) && connection(from, to) == number) port(to).deliver(from, std::move(m));
@@ -154,8 +190,8 @@ struct VirtualCluster::Node final : sim::Node {
   VirtualCluster& cluster;
   const std::string name;
   sim::MemoryStore store;
-  Micros disk_delay = 0;  // of each write to the log; survives a restart
-  Micros next_sync = 0;   // with Durability::kInterval
+  Micros disk_delay = 0;                          // of each write to the log; survives a restart
+  Micros next_sync = 0;                           // with Durability::kInterval
   std::map<std::uint64_t, ClientCallback> calls;  // the unanswered requests, by number
   std::uint64_t last_call = 0;
   Micros clock_offset = 0;
@@ -281,6 +317,7 @@ void VirtualCluster::heal(std::function<void(std::string)> done) {
       network_->set_hole(nodes_[from]->number(), nodes_[to]->number(), false);
       block(from, to, false);
       delay(from, to, 0);
+      network_->release(nodes_[from]->number(), nodes_[to]->number());
     }
   }
   done("");
@@ -310,6 +347,10 @@ void VirtualCluster::lose_disk(std::uint32_t node) {
 
 void VirtualCluster::delay(std::uint32_t from, std::uint32_t to, Micros extra) {
   network_->set_delay(nodes_[from]->number(), nodes_[to]->number(), extra);
+}
+
+void VirtualCluster::hold(std::uint32_t from, std::uint32_t to) {
+  network_->hold(nodes_[from]->number(), nodes_[to]->number());
 }
 
 void VirtualCluster::shorten_links() {

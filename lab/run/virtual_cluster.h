@@ -11,6 +11,7 @@
 #include <cstdint>
 #include <functional>
 #include <memory>
+#include <optional>
 #include <string>
 #include <vector>
 
@@ -73,6 +74,12 @@ class VirtualCluster : public Nodes {
   void lose_disk(std::uint32_t node);
   // Adds to the transit time of later frames in one direction, until heal().
   void delay(std::uint32_t from, std::uint32_t to, Micros extra);
+  // Queues later frames in one direction. heal() delivers them.
+  void hold(std::uint32_t from, std::uint32_t to);
+  // Optional. It is called for each message that carries writes, with the time until its arrival.
+  // A message that is held or lost has no time.
+  std::function<void(std::uint32_t from, std::uint32_t to, std::optional<Micros> transit)>
+      on_replication;
   // Removes the configured round-trip times and bandwidth limit.
   void shorten_links();
   void set_clock_offset(std::uint32_t node, Micros offset);

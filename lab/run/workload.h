@@ -120,9 +120,21 @@ struct ClientPolicy {
 };
 
 // The kinds of fault that the counterexample search injects, unless the workload accepts them.
-enum class Risk : std::uint8_t { kPartition, kLag, kCrash, kClockOffset, kDiskLoss };
-inline constexpr std::array<std::string_view, 5> kRisks = {"partition", "lag", "crash",
-                                                           "clock-offset", "disk-loss"};
+enum class Risk : std::uint8_t {
+  kPartition,
+  kLag,
+  kCrash,
+  kClientCrash,  // an operation ends between two requests
+  kClientPause,  // an operation stalls between two requests until a key expires
+  kClockOffset,
+  kDiskLoss,
+};
+inline constexpr std::array<std::string_view, 7> kRisks = {
+    "partition", "lag", "crash", "client-crash", "client-pause", "clock-offset", "disk-loss"};
+// Only some workloads can meet these faults.
+inline bool is_client_risk(Risk risk) {
+  return risk == Risk::kClientCrash || risk == Risk::kClientPause;
+}
 
 // For an absent optional field, the command uses its own default.
 struct Workload {

@@ -94,6 +94,7 @@ class MixApplication final : public DeclaredApplication {
 
   void begin_chosen(const ChosenOperation& chosen) override {
     ExecutedOperation op{{.client = chosen.user, .node = chosen.node}};
+    op.is_chosen = true;
     op.pause = chosen.pause;
     const auto draw = [&](UniformRange range) {
       const std::size_t index = op.draws.size();

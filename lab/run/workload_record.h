@@ -1,9 +1,11 @@
 // The record of one workload on one cluster. Times count from the start of the load.
 #pragma once
 
+#include <algorithm>
 #include <cstdint>
 #include <deque>
 #include <map>
+#include <set>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -54,6 +56,49 @@ struct ObservedNumbers {
   std::vector<std::int64_t> eval_arguments = {}, ttls_ms = {};
 };
 
+struct KeyAccess {
+  std::string key = {};
+  OpKind kind = OpKind::kGet;
+  bool failed = false;
+  std::string end = {};  // of a range that starts at `key`
+
+  bool writes() const { return kind != OpKind::kGet && kind != OpKind::kQuery; }
+  bool covers(const std::string& other) const {
+    return other == key || (other > key && other < end);
+  }
+  bool conflicts_with(const KeyAccess& other) const {
+    return (writes() && other.covers(key)) || (other.writes() && covers(other.key));
+  }
+};
+
+// One request of a chosen operation. A retry after a failure is another attempt of it.
+struct SentRequest {
+  struct Attempt {
+    std::uint32_t node = 0;
+    Micros start = 0, end = Operation::kNever;
+    std::string failure = {};  // empty: the request took effect
+  };
+  std::string text = {}, reply = {};     // as the user sent and received them
+  std::vector<KeyAccess> accesses = {};  // a compare-and-set also reads the keys that it guards
+  std::vector<Attempt> attempts = {};
+  bool found_data = false;  // the reply is not nil, 0 or empty
+
+  bool writes() const { return std::ranges::any_of(accesses, &KeyAccess::writes); }
+};
+
+// A time in which a chosen operation was stopped between two requests.
+struct OperationStop {
+  std::uint32_t requests = 0;  // before it
+  Micros ended = 0;
+};
+
+// The lines of a script that one operation executed.
+struct ExecutedLines {
+  std::set<std::uint32_t> ran = {};
+  std::set<std::uint32_t> before_write = {};  // those that ran before its last write
+  std::set<std::uint32_t> code = {};          // all lines of the functions that it entered
+};
+
 // An operation of the application, which spans its requests and their retries. A mix or a script
 // uses the kinds kQuery and kUpdate. `node` is where its user is, and `client` is that user.
 struct ExecutedOperation : Operation {
@@ -73,7 +118,12 @@ struct ExecutedOperation : Operation {
   Micros pause = 0;              // likewise
   std::uint64_t commands = 0;    // of a script: a Bloom filter of its command names
   bool sends_eval = false;
-  ObservedNumbers observed = {};  // only of a chosen operation of a script
+  bool is_chosen = false;
+  std::vector<OperationStop> stops = {};
+  bool is_aborted = false;             // its client crashed between two requests
+  std::vector<SentRequest> sent = {};  // only of a chosen operation, including lost conflicts
+  ObservedNumbers observed = {};       // only of a chosen operation of a script
+  ExecutedLines lines = {};            // likewise
 
   Micros latency() const { return end - start + queued - slept; }
   bool served() const { return completion <= Completion::kDeclined; }

@@ -5,10 +5,12 @@
 #include <charconv>
 #include <cmath>
 #include <set>
+#include <string_view>
 
 namespace capstan::lab {
 
-std::vector<std::int64_t> numbers_in_source(std::string_view source) {
+std::vector<std::int64_t> numbers_of(const Workload& workload) {
+  const std::string_view source = workload.script;
   std::set<std::int64_t> found{1};
   for (std::size_t at = 0;
        (at = source.find_first_of("0123456789", at)) != std::string_view::npos;) {
@@ -18,7 +20,18 @@ std::vector<std::int64_t> numbers_in_source(std::string_view source) {
     const bool is_weight = source.substr(at).starts_with(", function");
     if (value < 1e15 && !is_weight) found.insert(std::llround(value < 1 ? value * 1e9 : value));
   }
+  for (const Dataset& data : workload.data) found.insert(data.initial / data.amount.low);
   return {found.begin(), found.end()};
+}
+
+void copy_draws(std::vector<Draw> model, std::vector<Draw>& draws) {
+  for (Draw& draw : draws) {
+    const auto alike = std::ranges::find_if(
+        model, [&](const Draw& one) { return one.low == draw.low && one.high == draw.high; });
+    if (alike == model.end()) continue;
+    draw.value = alike->value;
+    model.erase(alike);
+  }
 }
 
 Collider::Collider(const TrialSpace& space, const std::vector<std::int64_t>& constants, Rng& rng)
@@ -32,7 +45,7 @@ Collider::Collider(const TrialSpace& space, const std::vector<std::int64_t>& con
 
 ChosenOperation Collider::next(ChosenOperation op, std::uint32_t node, bool overlaps) {
   op.user = choose_user(op.user, node, overlaps);
-  op.node = space_.moves_users ? node : op.user % space_.nodes;
+  op.node = space_.node_for(op.user, node);
   const ChosenOperation* model = nullptr;
   for (const ChosenOperation& other : earlier_) {
     if (!other.draws.empty() && (model == nullptr || rng_.chance(0.7))) model = &other;

@@ -8,15 +8,16 @@
 #pragma once
 
 #include <cstdint>
-#include <string_view>
 #include <vector>
 
 #include "lab/search/trial.h"
 
 namespace capstan::lab {
 
-// The numbers in a script. A fraction below 1 counts billionths, as a Draw does.
-std::vector<std::int64_t> numbers_in_source(std::string_view source);
+// The numbers in a script or a mix. A fraction below 1 counts billionths, as a Draw does.
+std::vector<std::int64_t> numbers_of(const Workload& workload);
+// The n-th draw of a range repeats the model's n-th draw of that range.
+void copy_draws(std::vector<Draw> model, std::vector<Draw>& draws);
 
 template <class Items>
 auto pick_from(const Items& items, Rng& rng) {

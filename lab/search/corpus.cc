@@ -31,14 +31,14 @@ std::uint64_t variant_of(const TrialOperation& op) {
 
 Corpus::Sample sample_of(const SearchTrial& trial, const TrialOperation& op) {
   Corpus::Sample sample{
-      {op.type, op.user, op.node, op.draws}, op.end - op.start, std::ssize(op.accesses) - 1};
+      {op.type, op.user, op.node, op.draws}, op.end - op.start, std::ssize(op.requests)};
   for (std::uint32_t i = 0; i <= op.step; ++i) {
     TrialStep step = trial[i];
     if (i == op.step) step.repeat = op.repetition;
     if (step.risk()) sample.cost += 8;  // the behaviour may depend on the fault
     if (step.repeat == 0 || step.kind > TrialStep::Kind::kWait) continue;
     if (step.is_operation()) step.kind = TrialStep::Kind::kRun;
-    step.op.pause = 0;
+    step.stop = 0;
     step.time = std::min(step.time, kPreludeWaitMax);
     sample.cost += step.is_operation() ? step.repeat : step.time / (200 * kMillisecond);
     sample.prelude.push_back(std::move(step));

@@ -20,7 +20,7 @@ class Corpus {
   struct Sample {
     ChosenOperation op = {};  // with the ranges of its draws
     Micros duration = 0;
-    std::int64_t gaps = 0;     // between its requests, at most
+    std::int64_t requests = 0;
     SearchTrial prelude = {};  // the earlier operations and waits of its trial
     std::int64_t cost = 0;     // of the prelude, in operations
   };

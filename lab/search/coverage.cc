@@ -29,7 +29,7 @@ void Coverage::add(const SearchTrial& trial, const TrialRecord& result) {
   }
   longest_partition = std::max(longest_partition, result.longest_partition);
   for (const TrialStep& step : trial) {
-    if (step.kind == TrialStep::Kind::kWait) longest_wait = std::max(longest_wait, step.time);
+    if (step.is_wait()) longest_wait = std::max(longest_wait, step.time);
   }
   for (std::size_t risk = 0; risk < faults.size(); ++risk) {
     if (std::ranges::count(trial, std::optional(static_cast<Risk>(risk)), &TrialStep::risk) > 0)

@@ -68,6 +68,7 @@ class ConstantFolder {
       const std::size_t start = at_;
       if (accept("random")) {
         skip_group("(", ")");
+        if (accept("+")) expression();  // an offset belongs to the range
       } else if (accept("workload")) {
         skip_group("{", "}");
       } else if (accept("local")) {
@@ -77,7 +78,9 @@ class ConstantFolder {
         at_ += 2;
         if (const auto value = expression()) found.all.insert(names_[name] = *value);
       } else if (const auto value = expression()) {
-        if (peek() != "," || peek(1) != "function") add(std::abs(*value), start, found);
+        const bool is_offset = peek() == "+" && peek(3) == "random";
+        if (!is_offset && (peek() != "," || peek(1) != "function"))
+          add(std::abs(*value), start, found);
       } else {
         ++at_;
       }
@@ -174,7 +177,31 @@ class ConstantFolder {
   std::map<std::string_view, double> names_;
 };
 
+// Lua attributes jumps and the final return to lines such as `end)` and `else`.
+bool has_statement(std::string_view line) {
+  line = line.substr(0, line.find("--"));
+  for (std::size_t at = 0;
+       (at = line.find_first_not_of(" \t\r),;}", at)) != std::string_view::npos;) {
+    const std::size_t end = std::min(line.find_first_of(" \t\r),;}", at), line.size());
+    const std::string_view word = line.substr(at, end - at);
+    if (word != "end" && word != "else") return true;
+    at = end;
+  }
+  return false;
+}
+
 }  // namespace
+
+// A line ends as in Lua, with LF, CR or CRLF.
+std::set<std::uint32_t> statement_lines(std::string_view script) {
+  std::set<std::uint32_t> lines;
+  for (std::uint32_t number = 1; !script.empty(); ++number) {
+    const std::size_t end = std::min(script.find_first_of("\r\n"), script.size());
+    if (has_statement(script.substr(0, end))) lines.insert(number);
+    script.remove_prefix(std::min(script.size(), end + (script.substr(end, 2) == "\r\n" ? 2 : 1)));
+  }
+  return lines;
+}
 
 ScriptConstants script_constants(std::string_view source) {
   return ConstantFolder(source_tokens(source)).constants();

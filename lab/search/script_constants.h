@@ -4,6 +4,7 @@
 // Invariant: `compared` and `times` are subsets of `all`.
 #pragma once
 
+#include <cstdint>
 #include <set>
 #include <string_view>
 
@@ -17,5 +18,8 @@ struct ScriptConstants {
   bool reads_time = false, names_expiry = false;
 };
 ScriptConstants script_constants(std::string_view source);
+
+// The numbers of the lines that hold more than the end of a block, from 1.
+std::set<std::uint32_t> statement_lines(std::string_view script);
 
 }  // namespace capstan::lab

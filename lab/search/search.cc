@@ -3,60 +3,140 @@
 #include <algorithm>
 #include <utility>
 
+#include "lab/search/corpus.h"
+#include "lab/search/gap_closer.h"
 #include "lab/search/trial_executor.h"
 #include "lab/search/trial_generator.h"
 
 namespace capstan::lab {
+namespace {
+
+class LevelSearch {
+ public:
+  LevelSearch(const Workload& workload, const PlanOptions& plan, const Deployment& deployment,
+              const SearchOptions& options)
+      : workload_(workload),
+        plan_(plan),
+        deployment_(deployment),
+        options_(options),
+        executor_(workload, plan, deployment) {}
+
+  std::expected<SearchResult, RunFailure> run() {
+    if (executor_.failure()) return std::unexpected(*executor_.failure());
+    TrialGenerator generator(workload_, plan_, executor_.space());
+    search_.default_trials = generator.default_trials();
+    const std::uint32_t total = options_.trials.value_or(search_.default_trials);
+    search_.is_shortened = total < search_.default_trials;
+    for (const OperationType& type : executor_.space().types)
+      search_.coverage.operations.push_back({type});
+    meet_known(generator, total);
+    if (!options_.only_known && continues()) enumerate(generator, total);
+    for (std::uint32_t i = 0; i < total && !options_.only_known && continues(); ++i) {
+      if (options_.on_progress) options_.on_progress(i, total);
+      attempt(generator.next(i, total), &generator);
+      generator.run_directed(i, total, [&](const SearchTrial& trial) { return attempt(trial); });
+    }
+    search_.is_complete = continues() && !options_.only_known;
+    if (search_.is_complete) {
+      search_.coverage.unreached = generator.unreached();
+      search_.evidence.absorb(options_.evidence);
+      gap_closer_.close(workload_, plan_, deployment_, executor_, search_.evidence);
+    }
+    if (!failure_) failure_ = executor_.failure();
+    if (failure_) return std::unexpected(*failure_);
+    return std::move(search_);
+  }
+
+ private:
+  static constexpr std::int64_t kKnownBudget = 4000, kNewBudget = 30'000;  // see trial_cost()
+
+  bool continues() const { return !search_.counterexample && !executor_.failure() && !failure_; }
+
+  void record(const SearchTrial& trial, const TrialRecord& result, TrialExecutor& executor) {
+    search_.coverage.add(trial, result);
+    search_.evidence.add(result, executor.space().types);
+    if (result.kind == TrialRecord::Kind::kPassed) gap_closer_.offer(trial);
+    if (!result.fails()) return;
+    // The user's seed is preferred, because a replay at another level then matches the report.
+    TrialExecutor* failing = &executor;
+    Counterexample found{trial, result};
+    if (&executor != &executor_) {
+      const SearchTrial same = as_executed(trial, result);
+      if (TrialRecord again = executor_.run(same); again.kind == result.kind) {
+        found = {same, std::move(again)};
+        failing = &executor_;
+      }
+    }
+    search_.counterexample = shrink(std::move(found), executor.space(),
+                                    std::bind_front(&TrialExecutor::run, failing), budget_);
+    if (failing != &executor_) search_.counterexample->seed = kEnumerationSeed;
+  }
+
+  TrialRecord attempt(const SearchTrial& trial, TrialGenerator* learner = nullptr) {
+    if (!continues()) return {};
+    TrialRecord result = executor_.run(trial);
+    if (learner != nullptr) learner->learn(trial, result);
+    record(trial, result, executor_);
+    return result;
+  }
+
+  void meet_known(TrialGenerator& generator, std::uint32_t total) {
+    constexpr std::size_t kVariations = 30;
+    // A script can declare other operations at another level.
+    std::vector<SearchTrial> known = options_.known;
+    std::erase_if(known, [&](const SearchTrial& trial) { return !executor_.space().check(trial); });
+    for (const SearchTrial& trial : known) attempt(trial, &generator);
+    budget_ = kNewBudget;
+    const std::size_t variations =
+        known.empty() ? 0 : std::min<std::size_t>(kVariations, total / 10);
+    std::vector<std::int64_t> spent(known.size());
+    for (std::size_t i = 0; i < variations && continues(); ++i) {
+      const SearchTrial trial = generator.vary(known[i % known.size()]);
+      spent[i % known.size()] += trial_cost(trial);
+      if (spent[i % known.size()] <= kKnownBudget) attempt(trial, &generator);
+    }
+  }
+
+  // It has its own cluster, because the seed decides the initial data and the network's jitter.
+  void enumerate(TrialGenerator& generator, std::uint32_t total) {
+    PlanOptions plan = plan_;
+    plan.seed = kEnumerationSeed;
+    TrialExecutor executor(workload_, plan, deployment_);
+    const auto run = [&](const SearchTrial& trial) -> std::optional<TrialRecord> {
+      if (!continues() || executor.failure()) return std::nullopt;
+      if (options_.on_order) options_.on_order(search_.coverage.trials);
+      TrialRecord result = executor.run(trial);
+      if (std::ranges::all_of(trial,
+                              [](const TrialStep& step) { return !step.risk() && step.stop == 0; }))
+        generator.learn(trial, result);
+      record(trial, result, executor);
+      return continues() ? std::optional(std::move(result)) : std::nullopt;
+    };
+    if (!executor.failure()) {
+      search_.orders = enumerate_orders(workload_, plan, deployment_.mode(), executor.space(),
+                                        {.limit = kOrdersPerTrial * total}, run);
+    }
+    failure_ = executor.failure();
+  }
+
+  const Workload& workload_;
+  const PlanOptions& plan_;
+  const Deployment& deployment_;
+  const SearchOptions& options_;
+  TrialExecutor executor_;
+  GapCloser gap_closer_;
+  SearchResult search_;
+  std::int64_t budget_ = kKnownBudget;  // of the shrinker
+  std::optional<RunFailure> failure_;
+};
+
+}  // namespace
 
 std::expected<SearchResult, RunFailure> search_level(const Workload& workload,
                                                      const PlanOptions& plan,
                                                      const Deployment& deployment,
                                                      const SearchOptions& options) {
-  constexpr std::size_t kVariations = 30;
-  constexpr std::int64_t kKnownBudget = 4000, kNewBudget = 30'000;  // see trial_cost()
-  TrialExecutor executor(workload, plan, deployment);
-  if (executor.failure()) return std::unexpected(*executor.failure());
-  const TrialSpace& space = executor.space();
-  TrialGenerator generator(workload, plan, space);
-  SearchResult search{.default_trials = generator.default_trials()};
-  for (const OperationType& type : space.types) search.coverage.operations.push_back({type});
-
-  std::int64_t budget = kKnownBudget;  // of the shrinker
-  const auto continues = [&] { return !search.counterexample && !executor.failure(); };
-  const auto attempt = [&](const SearchTrial& trial, bool learns = true) {
-    if (!continues()) return TrialRecord();
-    TrialRecord result = executor.run(trial);
-    search.coverage.add(trial, result);
-    if (learns) generator.learn(trial, result);
-    if (result.fails())
-      search.counterexample =
-          shrink({trial, result}, space, std::bind_front(&TrialExecutor::run, &executor), budget);
-    return result;
-  };
-  // A script can declare other operations at another level.
-  std::vector<SearchTrial> known = options.known;
-  std::erase_if(known, [&](const SearchTrial& trial) { return !space.check(trial); });
-  const std::uint32_t total = options.trials.value_or(search.default_trials);
-  search.is_shortened = total < search.default_trials;
-  const std::size_t variations = known.empty() ? 0 : std::min<std::size_t>(kVariations, total / 10);
-  for (std::size_t i = 0; i < known.size() && continues(); ++i) attempt(known[i]);
-  budget = kNewBudget;
-  std::vector<std::int64_t> spent(known.size());
-  for (std::size_t i = 0; i < variations && continues(); ++i) {
-    const SearchTrial trial = generator.vary(known[i % known.size()]);
-    spent[i % known.size()] += trial_cost(trial);
-    if (spent[i % known.size()] <= kKnownBudget) attempt(trial);
-  }
-  for (std::uint32_t i = 0; i < total && !options.only_known && continues(); ++i) {
-    if (options.on_progress) options.on_progress(i, total);
-    attempt(generator.next(i, total));
-    generator.run_directed(i, total,
-                           [&](const SearchTrial& trial) { return attempt(trial, false); });
-  }
-  if (executor.failure()) return std::unexpected(*executor.failure());
-  search.is_complete = !search.counterexample && !options.only_known;
-  if (search.is_complete) search.coverage.unreached = generator.unreached();
-  return search;
+  return LevelSearch(workload, plan, deployment, options).run();
 }
 
 }  // namespace capstan::lab

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <cstdint>
+#include <ranges>
 #include <set>
 #include <string>
 #include <utility>
@@ -90,7 +91,7 @@ class TrialShrinker {
     const std::vector<Micros>& times = best_.result.step_times;
     const Micros length = index + 1 < times.size() ? times[index + 1] - times[index] : 0;
     if (length > 0 && change(index, [&](TrialStep& step) { step = {.time = length}; })) return;
-    change(index, [](TrialStep& step) { step.op.pause = 0; });
+    change(index, [](TrialStep& step) { step.stop = 0; });
     change(index, [](TrialStep& step) { step.repeat = 1; });
     if (best_.trial[index].repeat > 1 && change(index, [](TrialStep& step) { --step.repeat; })) {
       for (std::uint32_t less = best_.trial[index].repeat / 2; less > 0; less /= 2)
@@ -106,7 +107,15 @@ class TrialShrinker {
     };
     std::uint32_t user = op.node;
     while (uses(user) > (user == op.user ? 1 : 0)) user += space_.nodes;
-    if (user < space_.users) change(index, [&](TrialStep& step) { step.op.user = user; });
+    if (user >= space_.users) return;
+    SearchTrial trial = best_.trial;
+    trial[index].op.user = user;
+    for (TrialStep& step : trial | std::views::drop(index + 1)) {
+      if (!step.names_user() || step.op.user != op.user) continue;
+      if (step.is_operation()) break;
+      step.op.user = user;
+    }
+    attempt(std::move(trial));
   }
 
   Counterexample& best_;

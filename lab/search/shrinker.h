@@ -14,6 +14,7 @@ namespace capstan::lab {
 struct Counterexample {
   SearchTrial trial = {};
   TrialRecord result = {};
+  std::optional<std::uint64_t> seed = {};  // if it does not fail with the seed of the comparison
 };
 
 // `budget` limits the sum of trial_cost() over all runs.

@@ -15,15 +15,19 @@ namespace {
 struct StepSyntax {
   std::string_view name, required, optional;
 };
-constexpr std::array<StepSyntax, 9> kStepSyntax{{{"run", "oun", "daxep"},
-                                                 {"start", "oun", "daxep"},
-                                                 {"wait", "t", ""},
-                                                 {"cut", "n", ""},
-                                                 {"lag", "nt", ""},
-                                                 {"kill", "n", ""},
-                                                 {"clock", "nt", ""},
-                                                 {"wipe", "n", ""},
-                                                 {"heal", "", ""}}};
+constexpr std::array<StepSyntax, 13> kStepSyntax{{{"run", "oun", "daxeps"},
+                                                  {"start", "oun", "daxeps"},
+                                                  {"wait", "t", ""},
+                                                  {"cut", "n", ""},
+                                                  {"lag", "nt", ""},
+                                                  {"kill", "n", ""},
+                                                  {"clock", "nt", ""},
+                                                  {"wipe", "n", ""},
+                                                  {"heal", "", ""},
+                                                  {"hold", "n", ""},
+                                                  {"resume", "u", "s"},
+                                                  {"abort", "u", ""},
+                                                  {"pause", "t", ""}}};
 
 // Returns false if the value is out of range.
 bool set_step_field(TrialStep& step, char letter, std::int64_t value) {
@@ -33,8 +37,8 @@ bool set_step_field(TrialStep& step, char letter, std::int64_t value) {
     return value >= -kDrawMax && value <= kDrawMax;
   }
   if (letter == 't') {
-    const bool waits = step.kind == TrialStep::Kind::kWait;
-    const std::int64_t most = (waits ? 2 * kTrialTimeMax : 6 * kLoadDurationMax) / kMillisecond;
+    const std::int64_t most =
+        (step.is_wait() ? 2 * kTrialTimeMax : 6 * kLoadDurationMax) / kMillisecond;
     if (value > most || value < (step.kind == TrialStep::Kind::kClock ? -most : 0)) return false;
     step.time = value * kMillisecond;
     return true;
@@ -47,6 +51,7 @@ bool set_step_field(TrialStep& step, char letter, std::int64_t value) {
   if (letter == 'p') step.op.pause = value * kMillisecond;
   if (letter == 'x') step.repeat = number;
   if (letter == 'e') step.user_stride = number;
+  if (letter == 's') step.stop = number;
   return true;
 }
 
@@ -68,16 +73,22 @@ std::optional<TrialStep> parse_step(const std::string& text) {
     seen += letter;
   }
   if (syntax->required.find_first_not_of(seen) != std::string_view::npos) return std::nullopt;
-  if (step.kind == TrialStep::Kind::kLag && step.nodes.size() < 2) return std::nullopt;
+  const bool names_link = step.kind == TrialStep::Kind::kLag || step.kind == TrialStep::Kind::kHold;
+  if ((names_link && step.nodes.size() < 2) || (step.stop > 0 && step.repeat > 1))
+    return std::nullopt;
   return step;
 }
 
 }  // namespace
 
 std::optional<Risk> TrialStep::risk() const {
-  if (kind < Kind::kCut || kind == Kind::kHeal) return std::nullopt;
-  return std::array{Risk::kPartition, Risk::kLag, Risk::kCrash, Risk::kClockOffset,
-                    Risk::kDiskLoss}[std::to_underlying(kind) - std::to_underlying(Kind::kCut)];
+  if (kind == Kind::kCut) return Risk::kPartition;
+  if (kind == Kind::kLag || kind == Kind::kHold) return Risk::kLag;
+  if (kind == Kind::kKill) return Risk::kCrash;
+  if (kind == Kind::kAbort) return Risk::kClientCrash;
+  if (kind == Kind::kPause) return Risk::kClientPause;
+  if (kind == Kind::kClock) return Risk::kClockOffset;
+  return kind == Kind::kWipe ? std::optional(Risk::kDiskLoss) : std::nullopt;
 }
 
 Status TrialSpace::check(const SearchTrial& trial) const {
@@ -90,17 +101,22 @@ Status TrialSpace::check(const SearchTrial& trial) const {
       return invalid("names an unknown node; expected n1 to " + node_name(nodes - 1));
     if (step.kind == TrialStep::Kind::kWipe) wiped.insert(step.nodes.begin(), step.nodes.end());
     if (wiped.size() > minority()) return invalid("loses more than a minority of the disks");
-    waited += step.kind == TrialStep::Kind::kWait ? step.time : 0;
+    waited += step.is_wait() ? step.time : 0;
     if (waited > 2 * kTrialTimeMax) return invalid("makes the trial longer than 20 years");
+    if (step.op.user >= users)
+      return invalid("names an unknown user; expected 1 to " + std::to_string(users));
     if (!step.is_operation()) continue;
     if (step.op.type >= types.size() || !types[step.op.type].is_enabled)
       return invalid("names an operation that the workload does not run");
-    if (step.op.user >= users)
-      return invalid("names an unknown user; expected 1 to " + std::to_string(users));
     if (!moves_users && (step.op.user % nodes != step.op.node || step.user_stride % nodes != 0))
       return invalid("moves a user, but the routing is pinned");
   }
   return {};
+}
+
+TrialStep replication_wait(const LinkLatency& links) {
+  const Micros round_trip = std::max(links.longest(), 2 * kMillisecond);
+  return {.time = (2 * round_trip + 2 * kTick) / kMillisecond * kMillisecond};
 }
 
 std::int64_t trial_cost(const SearchTrial& trial) {
@@ -122,15 +138,15 @@ std::string trial_text(const SearchTrial& trial) {
     text += (text.empty() ? "" : ",") + std::string(syntax.name);
     for (const std::uint32_t node : step.nodes) field('n', node + 1);
     if (syntax.required.contains('t')) field('t', step.time / kMillisecond);
-    if (!step.is_operation()) continue;
-    field('o', step.op.type + 1);
-    field('u', step.op.user + 1);
-    field('n', step.op.node + 1);
+    if (step.is_operation()) field('o', step.op.type + 1);
+    if (step.names_user()) field('u', step.op.user + 1);
+    if (step.is_operation()) field('n', step.op.node + 1);
     for (const Draw& draw : step.op.draws)
       field(draw.advances && step.repeat > 1 ? 'a' : 'd', draw.value);
     if (step.op.pause > 0) field('p', step.op.pause / kMillisecond);
     if (step.repeat > 1) field('x', step.repeat);
     if (step.repeat > 1 && step.user_stride > 0) field('e', step.user_stride);
+    if (step.stop > 0) field('s', step.stop);
   }
   return text.empty() ? "wait:t0" : text;
 }

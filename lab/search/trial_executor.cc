@@ -114,10 +114,16 @@ TrialRecord TrialExecutor::run(const SearchTrial& trial) {
   return result;
 }
 
-TrialRecord TrialExecutor::run_in_fork(const SearchTrial& trial) {
+TrialRecord TrialExecutor::run_on_faulty_store(const SearchTrial& trial, std::uint32_t seed) {
+  CAPSTAN_ASSERT(space_.check(trial).has_value());
+  return run_in_fork(trial, seed);
+}
+
+TrialRecord TrialExecutor::run_in_fork(const SearchTrial& trial,
+                                       std::optional<std::uint32_t> faulty_store) {
   if (failure_) return {.kind = TrialRecord::Kind::kUndecided};
   const Result<std::string> bytes = call_in_fork([&] {
-    load_.play(trial);
+    load_.play(trial, faulty_store);
     while (tick()) {
     }
     return encode_trial_record(load_.result(drivers_.front().failure()));

@@ -26,10 +26,12 @@ class TrialExecutor {
   // key exists. Its error therefore counts only if the same operations pass in sequence without a
   // fault, and is otherwise undecided.
   TrialRecord run(const SearchTrial& trial);
+  // As run(), against the FaultyStore with this seed.
+  TrialRecord run_on_faulty_store(const SearchTrial& trial, std::uint32_t seed);
 
  private:
   bool tick();
-  TrialRecord run_in_fork(const SearchTrial& trial);
+  TrialRecord run_in_fork(const SearchTrial& trial, std::optional<std::uint32_t> faulty_store = {});
 
   PlanOptions plan_;
   VirtualTime time_;

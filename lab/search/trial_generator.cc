@@ -60,15 +60,24 @@ class TrialGenerator::Builder {
     place(step, from_.plan_.leader.value_or(0));
   }
 
-  void concurrent() {
+  // An operation stops after a request, and several others run before it continues. The
+  // enumeration covers the case of one other operation.
+  void interleaved() {
     prelude();
     if (rng_.chance(0.3)) lag();
     const bool swaps = rng_.chance(0.3);
-    add(kStart, swaps ? second_ : first_, hit_);
-    const bool is_slow = slow_down(swaps ? second_ : first_);
-    if (!is_slow && rng_.chance(0.5)) wait_within(swaps ? second_ : first_);
-    const TrialStep::Kind kind = rng_.chance(0.3) ? kStart : kRun;
-    add(kind, swaps ? first_ : second_, rng_.chance(is_slow ? 0.5 : 0.8) ? other_ : hit_);
+    const Corpus::Sample& sample = swaps ? second_ : first_;
+    TrialStep& step = add(kRun, sample, rng_.chance(0.7) ? hit_ : other_);
+    step.stop =
+        static_cast<std::uint32_t>(rng_.between(1, std::max<std::int64_t>(sample.requests - 1, 1)));
+    const std::uint32_t user = step.op.user;
+    if (rng_.chance(0.5)) settle();
+    if (rng_.chance(0.4))
+      rng_.chance(0.3) ? cut() : fault({kKill, rng_.chance(0.85) ? minority() : order_});
+    if (rng_.chance(0.2)) fault({kHeal});
+    add(kRun, swaps ? first_ : second_, rng_.chance(0.6) ? other_ : hit_);
+    add_related(0.5);
+    trial_.push_back({.kind = kResume, .op = {.user = user}});
     finish();
   }
 
@@ -170,19 +179,6 @@ class TrialGenerator::Builder {
     TrialStep again = add(kRun, second_, hit_);
     if (rng_.chance(0.4)) trial_.push_back(again);
     place(again, other_);
-    finish();
-  }
-
-  // A fault begins during or just after an operation.
-  void interrupted() {
-    prelude();
-    if (rng_.chance(0.3)) lag_from(hit_);
-    const TrialStep::Kind kind = rng_.chance(0.75) ? kStart : kRun;
-    add(kind, first_, rng_.chance(0.7) ? hit_ : other_);
-    if (!slow_down(first_)) wait_within(first_);
-    rng_.chance(0.3) ? cut() : fault({kKill, rng_.chance(0.85) ? minority() : order_});
-    if (rng_.chance(0.4)) fault({kHeal});
-    add(kRun, second_, any_node());
     finish();
   }
 
@@ -375,7 +371,7 @@ class TrialGenerator::Builder {
         continue;
       }
       if (rng_.chance(0.3)) step.kind = step.kind == kRun ? kStart : kRun;
-      if (rng_.chance(0.2))
+      if (step.stop == 0 && rng_.chance(0.2))
         step.op.user = static_cast<std::uint32_t>(rng_.below(from_.space_.users));
       place(step, rng_.chance(0.3) ? any_node() : step.op.node);
       if (rng_.chance(0.15)) rng_.chance(0.5) ? settle() : wait_within(first_);
@@ -401,12 +397,12 @@ class TrialGenerator::Builder {
     }
     const auto last = std::find_if(trial_.rbegin(), trial_.rend(),
                                    [](const TrialStep& step) { return step.is_operation(); });
-    const bool overlaps = last != trial_.rend() && last->kind == kStart;
+    const bool overlaps = last != trial_.rend() && (last->kind == kStart || last->stop > 0);
     return trial_.emplace_back(
         TrialStep{.kind = kind, .op = collider_.next(sample.op, node, overlaps)});
   }
   void place(TrialStep step, std::uint32_t node) {
-    step.op.node = from_.space_.moves_users ? node : step.op.user % from_.space_.nodes;
+    step.op.node = from_.space_.node_for(step.op.user, node);
     trial_.push_back(std::move(step));
   }
   void repeat(TrialStep& step, std::int64_t count, bool varies) {
@@ -421,17 +417,8 @@ class TrialGenerator::Builder {
   void wait_within(const Corpus::Sample& sample) {
     wait(rng_.between(0, std::max(sample.duration, round_trip() / 2) + kMillisecond));
   }
-  // Local requests follow each other within a millisecond. This sometimes widens the gaps between
-  // those of the last operation, and waits until one of the gaps.
-  bool slow_down(const Corpus::Sample& sample) {
-    if (sample.gaps <= 0 || rng_.chance(0.5)) return false;
-    const Micros pause = trial_.back().op.pause = (round_trip() / kMillisecond + 10) * kMillisecond;
-    const Micros length = std::min<std::int64_t>(sample.gaps, 10) * pause;
-    wait(rng_.between(0, length + (rng_.chance(0.5) ? sample.duration : 0)));
-    return true;
-  }
   void wait_for_election() { wait(3 * from_.plan_.links.election_timeout()); }
-  void settle() { wait(2 * round_trip() + 2 * kTick); }
+  void settle() { trial_.push_back(replication_wait(from_.plan_.links)); }
 
   void fault(TrialStep step) {
     const auto risk = step.risk();
@@ -517,21 +504,11 @@ class TrialGenerator::Builder {
         ChosenOperation op = type == write.type ? write : from_.corpus_.draw(type, rng_).op;
         copy_draws(write.draws, op.draws);
         op.user = shares_user ? write.user : write.user == reader ? writer : reader;
-        op.node = from_.space_.moves_users ? reader : op.user % from_.space_.nodes;
+        op.node = from_.space_.node_for(op.user, reader);
         later.push_back({.kind = kRun, .op = op});
       }
     }
     return later;
-  }
-  // The n-th draw of a range repeats the model's n-th draw of that range.
-  static void copy_draws(std::vector<Draw> model, std::vector<Draw>& draws) {
-    for (Draw& draw : draws) {
-      const auto alike = std::ranges::find_if(
-          model, [&](const Draw& one) { return one.low == draw.low && one.high == draw.high; });
-      if (alike == model.end()) continue;
-      draw.value = alike->value;
-      model.erase(alike);
-    }
   }
   // Makes the sample the first operation, and runs its whole prelude.
   void prepare(const Corpus::Sample& sample) {
@@ -605,12 +582,6 @@ class TrialGenerator::Builder {
 
 namespace {
 
-std::vector<std::int64_t> numbers_of(const Workload& workload) {
-  std::vector<std::int64_t> numbers = numbers_in_source(workload.script);
-  for (const Dataset& data : workload.data) numbers.push_back(data.initial / data.amount.low);
-  return numbers;
-}
-
 constexpr Micros kLongPartition = 65 * kSecond;
 
 // The executions of the first repeated step after the prelude of a sample.
@@ -649,9 +620,10 @@ std::uint32_t TrialGenerator::default_trials() const {
 
 SearchTrial TrialGenerator::next(std::uint32_t index, std::uint32_t total) {
   constexpr std::array kPatterns{
-      &Builder::partitioned, &Builder::concurrent, &Builder::lagging,    &Builder::duplicated,
-      &Builder::moving,      &Builder::explore,    &Builder::concurrent, &Builder::half_replicated,
-      &Builder::interrupted, &Builder::skewed,     &Builder::bursts,     &Builder::hidden_prelude};
+      &Builder::partitioned,     &Builder::interleaved,   &Builder::lagging,
+      &Builder::duplicated,      &Builder::moving,        &Builder::explore,
+      &Builder::half_replicated, &Builder::interleaved,   &Builder::skewed,
+      &Builder::bursts,          &Builder::hidden_prelude};
   const auto build = [this](std::size_t pair, auto pattern, auto... arguments) {
     Builder builder(*this, pair);
     (builder.*pattern)(arguments...);

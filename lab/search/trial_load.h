@@ -3,7 +3,7 @@
 // Invariants:
 // - The load is idle until play(), which is called at most once.
 // - An operation starts only when its user is idle.
-// - Time is skipped only while no operation runs.
+// - Time is skipped only while every open operation is stopped.
 // - The load ends with all nodes running, connected and ready.
 #pragma once
 
@@ -15,6 +15,7 @@
 
 #include "lab/run/app_client.h"
 #include "lab/run/virtual_cluster.h"
+#include "lab/search/operation_stops.h"
 #include "lab/search/trial.h"
 #include "lab/search/trial_record.h"
 
@@ -31,7 +32,8 @@ class TrialLoad final : public ExperimentLoad {
             const Deployment& deployment);
 
   std::vector<OperationType> types() { return application_->types(); }
-  void play(const SearchTrial& trial);
+  // `faulty_store` is the seed of a FaultyStore.
+  void play(const SearchTrial& trial, std::optional<std::uint32_t> faulty_store);
   // Call this once, when the driver has ended with this failure or none.
   TrialRecord result(const std::optional<RunFailure>& failure);
 
@@ -52,9 +54,11 @@ class TrialLoad final : public ExperimentLoad {
   // Each returns true when it has ended.
   bool advance_step(Micros now);
   bool advance_series(Series& series);
-  bool advance_wait(Micros time, Micros waited);
+  bool advance_wait(const TrialStep& step, Micros waited);
   bool await_ready(Micros waited);
 
+  bool is_running(const Series& series) const;
+  void read_ttls(const ExecutedOperation& op);
   void inject(const TrialStep& step, Micros now);
   void heal(Micros now);
   std::vector<InvariantResult> requirements() const;
@@ -64,6 +68,7 @@ class TrialLoad final : public ExperimentLoad {
   const PlanOptions& plan_;
   WorkloadRun run_;
   AppClient client_;
+  OperationStops stops_;
   std::unique_ptr<DeclaredApplication> application_;
   std::optional<SearchTrial> trial_;
   TrialRecord result_;

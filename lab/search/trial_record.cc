@@ -15,17 +15,31 @@ void transfer(Io& io, Value& v) {
   [[maybe_unused]] const auto fields = [&](auto&... field) { (transfer(io, field), ...); };
   if constexpr (std::is_same_v<Value, TrialRecord>) {
     fields(v.kind, v.invariant, v.message, v.operations, v.step_times, v.longest_partition,
-           v.refused_commands);
+           v.refused_commands, v.messages, v.kept, v.violated);
   } else if constexpr (std::is_same_v<Value, TrialOperation>) {
     fields(v.step, v.repetition, v.type, v.user, v.node, v.partition, v.side, v.start, v.end,
            v.completion, v.outcome, v.commands, v.sends_eval, v.transcript, v.draws, v.accesses,
-           v.observed, v.route);
+           v.observed, v.route, v.requests, v.lines, v.ttls_at_stop, v.stops, v.is_aborted);
+  } else if constexpr (std::is_same_v<Value, OperationStop>) {
+    fields(v.requests, v.ended);
+  } else if constexpr (std::is_same_v<Value, SentRequest>) {
+    fields(v.text, v.reply, v.accesses, v.attempts, v.found_data);
+  } else if constexpr (std::is_same_v<Value, SentRequest::Attempt>) {
+    fields(v.node, v.start, v.end, v.failure);
+  } else if constexpr (std::is_same_v<Value, ReplicationMessage>) {
+    fields(v.from, v.to, v.sent, v.arrives);
+  } else if constexpr (std::is_same_v<Value, ExecutedLines>) {
+    fields(v.ran, v.before_write, v.code);
+  } else if constexpr (std::is_same_v<Value, std::set<std::uint32_t>>) {
+    std::vector<std::uint32_t> items(v.begin(), v.end());
+    transfer(io, items);
+    if constexpr (!kWrites) v = {items.begin(), items.end()};
   } else if constexpr (std::is_same_v<Value, ObservedNumbers>) {
     fields(v.replies, v.eval_arguments, v.ttls_ms);
   } else if constexpr (std::is_same_v<Value, Draw>) {
     fields(v.value, v.low, v.high);
   } else if constexpr (std::is_same_v<Value, KeyAccess>) {
-    fields(v.key, v.kind, v.failed);
+    fields(v.key, v.kind, v.failed, v.end);
   } else if constexpr (std::is_same_v<Value, std::string> && kWrites) {
     put_bytes(io, v);
   } else if constexpr (std::is_same_v<Value, std::string>) {

@@ -25,9 +25,20 @@ struct TrialOperation {
   std::vector<Draw> draws = {};
   std::vector<KeyAccess> accesses = {};
   ObservedNumbers observed = {};
-  std::vector<std::uint32_t> route = {};  // its first node, and the target of each failover
+  std::vector<std::uint32_t> route = {};   // its first node, and the target of each failover
+  std::vector<SentRequest> requests = {};  // empty in the middle of a series
+  ExecutedLines lines = {};
+  std::vector<Micros> ttls_at_stop = {};  // of the keys that it had touched at its first stop
+  std::vector<OperationStop> stops = {};
+  bool is_aborted = false;
 
   bool served() const { return completion <= Completion::kDeclined; }
+};
+
+// A message that carries writes from one node to another.
+struct ReplicationMessage {
+  std::uint32_t from = 0, to = 0;
+  Micros sent = 0, arrives = Operation::kNever;  // never: it is held or lost
 };
 
 struct TrialRecord {
@@ -44,7 +55,9 @@ struct TrialRecord {
   std::vector<TrialOperation> operations = {};  // ordered by start
   std::vector<Micros> step_times = {};          // of the steps that began
   Micros longest_partition = 0;
-  std::string refused_commands = {};  // see WorkloadRun
+  std::string refused_commands = {};                  // see WorkloadRun
+  std::vector<ReplicationMessage> messages = {};      // the last ones before the end of the steps
+  std::vector<std::string> kept = {}, violated = {};  // the invariants of a script
 
   bool fails() const { return kind >= Kind::kViolated; }
 };

@@ -1,0 +1,299 @@
+#include "lab/search/orders.h"
+
+#include <algorithm>
+#include <map>
+#include <set>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "lab/search/meetings.h"
+
+namespace capstan::lab {
+namespace {
+
+SearchTrial operator+(SearchTrial trial, const SearchTrial& more) {
+  trial.insert(trial.end(), more.begin(), more.end());
+  return trial;
+}
+
+class OrderEnumerator {
+ public:
+  using enum TrialStep::Kind;
+
+  OrderEnumerator(const Workload& workload, const PlanOptions& plan, Mode mode,
+                  const TrialSpace& space, const OrderOptions& options, const SearchRunner& run)
+      : workload_(workload),
+        plan_(plan),
+        mode_(mode),
+        space_(space),
+        options_(options),
+        run_(run),
+        leader_(plan.leader.value_or(0)) {}
+
+  OrderCoverage enumerate() {
+    const bool reduces = options_.reduction == Reduction::kPartialOrder;
+    const std::vector<Call> calls = find_calls(workload_, plan_, space_, run_);
+    for (const Call& call : calls) {
+      if (!space_.types[call.op.type].is_query || !call.keys.empty())
+        starts_.push_back({sequence_of(call.prelude, plan_, space_), call.op});
+    }
+    for (const auto& [pair, is_symmetric] : find_meetings(calls, plan_, space_, reduces, run_)) {
+      ++coverage_.pairs;
+      const SearchTrial prelude = sequence_of(pair.prelude, plan_, space_);
+      starts_.push_back({prelude, pair.anchor, pair.other});
+      if (!is_symmetric) starts_.push_back({prelude, pair.other, pair.anchor});
+    }
+    for_each_start(&OrderEnumerator::without_fault);
+    if (!has_ended_) coverage_.completed = OrderCoverage::Bound::kNoFault;
+    for_each_start(&OrderEnumerator::with_deadline_in_gap);
+    for_each_start(&OrderEnumerator::with_link_faults);
+    for_each_start(&OrderEnumerator::with_failover);
+    for_each_start(&OrderEnumerator::with_client_crash);
+    for_each_start(&OrderEnumerator::with_client_pause);
+    if (!has_ended_) coverage_.completed = OrderCoverage::Bound::kOneFault;
+    return coverage_;
+  }
+
+ private:
+  // The operation that starts first, alone or with another one.
+  struct Start {
+    SearchTrial prelude = {};
+    ChosenOperation first = {};
+    std::optional<ChosenOperation> second = {};
+
+    // A user runs one operation at a time.
+    bool can_overlap() const { return !second || second->user != first.user; }
+  };
+  // The first operation after some of its requests.
+  struct Stop {
+    std::uint32_t requests = 0;
+    bool has_just_written = false, is_last = false;
+    std::set<Micros> ttls = {};
+  };
+
+  void for_each_start(void (OrderEnumerator::*orders)(const Start&)) {
+    for (const Start& start : starts_) (this->*orders)(start);
+  }
+
+  // Returns the requests of the last two operations, or nothing once the enumeration has ended.
+  std::optional<RequestsOfPair> attempt(const SearchTrial& trial) {
+    const bool is_accepted = std::ranges::any_of(trial, [&](const TrialStep& step) {
+      return step.risk() && workload_.accepted.contains(*step.risk());
+    });
+    if (has_ended_) return std::nullopt;
+    if (is_accepted || !tried_.insert(trial_text(trial)).second) return RequestsOfPair();
+    has_ended_ = coverage_.orders == options_.limit;
+    if (has_ended_) return std::nullopt;
+    ++coverage_.orders;
+    std::optional<TrialRecord> record = run_(trial);
+    has_ended_ = !record;
+    if (!record) return std::nullopt;
+    std::vector<TrialOperation>& done = record->operations;
+    if (done.size() < 2) return RequestsOfPair();
+    return RequestsOfPair{std::move(done.end()[-2].requests), std::move(done.back().requests)};
+  }
+
+  // ---- Steps
+
+  SearchTrial run_at(ChosenOperation op, std::uint32_t node, std::uint32_t stop = 0) const {
+    op.node = space_.node_for(op.user, node);
+    return {{.kind = kRun, .op = std::move(op), .stop = stop}};
+  }
+  SearchTrial second_at(const Start& start, std::uint32_t node) const {
+    return start.second ? run_at(*start.second, node) : SearchTrial();
+  }
+  static SearchTrial on_stopped(TrialStep::Kind kind, const ChosenOperation& op) {
+    return {{.kind = kind, .op = {.user = op.user}}};
+  }
+  static SearchTrial waiting(TrialStep::Kind kind, Micros time) {
+    return {{.kind = kind, .time = std::max<Micros>(time, 0) / kMillisecond * kMillisecond}};
+  }
+  SearchTrial replicated() const { return {replication_wait(plan_.links)}; }
+
+  // ---- Nodes
+
+  std::uint32_t follower(std::uint32_t index) const { return (leader_ + 1 + index) % space_.nodes; }
+
+  // The nodes of the two operations. AP nodes are alike, and so are the followers in CP mode.
+  std::set<std::pair<std::uint32_t, std::uint32_t>> placements(const Start& start) const {
+    std::vector<std::pair<std::uint32_t, std::uint32_t>> wanted{{leader_, leader_},
+                                                                {leader_, follower(0)}};
+    if (mode_ == Mode::kCp)
+      wanted.insert(wanted.end(), {{follower(0), leader_}, {follower(0), follower(1)}});
+    std::set<std::pair<std::uint32_t, std::uint32_t>> all;
+    for (const auto& [a, b] : wanted)
+      all.emplace(space_.node_for(start.first.user, a), space_.node_for(start.second->user, b));
+    return all;
+  }
+
+  // ---- Interleavings
+
+  // `gap` separates the steps of different operations.
+  void interleave(const Start& start, std::uint32_t a, std::uint32_t b, const SearchTrial& fault,
+                  const SearchTrial& gap) {
+    const auto run = [&](const Schedule& schedule) {
+      SearchTrial trial = start.prelude + fault + run_at(start.first, a, schedule.first_stop) +
+                          gap + run_at(*start.second, b, schedule.second_stop);
+      if (schedule.first_stop > 0) trial = trial + gap + on_stopped(kResume, start.first);
+      if (schedule.second_stop > 0) trial = trial + gap + on_stopped(kResume, *start.second);
+      return attempt(trial);
+    };
+    if (start.can_overlap()) {
+      coverage_.skipped += for_each_schedule(options_.reduction, run);
+    } else {
+      run({});
+    }
+  }
+
+  // A step at another node follows after replication, and also at once.
+  void without_fault(const Start& start) {
+    if (!start.second) return;
+    for (const auto& [a, b] : placements(start)) {
+      interleave(start, a, b, {}, {});
+      if (a != b) interleave(start, a, b, {}, replicated());
+    }
+  }
+
+  // Operations at one node share a replica, so a link cannot hide one from the other.
+  void with_link_faults(const Start& start) {
+    if (!start.second) return;
+    // It is too short for another node to relay a held write.
+    const SearchTrial gap = waiting(kWait, plan_.links.longest() / 2 + 2 * kMillisecond);
+    for (const auto& [a, b] : placements(start)) {
+      if (a == b) continue;
+      std::set<std::uint32_t> nodes{a, b};
+      for (std::uint32_t i = 0; i < space_.nodes && nodes.size() < 3; ++i)
+        nodes.insert((leader_ + i) % space_.nodes);
+      for (const std::uint32_t from : nodes) {
+        for (const std::uint32_t to : nodes) {
+          if (from != to) interleave(start, a, b, {{kHold, {from, to}}}, gap);
+        }
+      }
+      for (const std::uint32_t node : {a, b}) interleave(start, a, b, {{kCut, {node}}}, gap);
+    }
+  }
+
+  // ---- Faults at a stop
+
+  const std::vector<Stop>& stops_of(const Start& start) {
+    const SearchTrial alone = start.prelude + run_at(start.first, leader_);
+    const auto [entry, is_new] = stops_.try_emplace(trial_text(alone));
+    for (std::uint32_t count = 1, total = 1; is_new && count <= total && !has_ended_; ++count) {
+      const std::optional<TrialRecord> record =
+          run_(start.prelude + run_at(start.first, leader_, count));
+      has_ended_ = !record;
+      if (!record || record->operations.empty()) break;
+      const TrialOperation& op = record->operations.back();
+      total = static_cast<std::uint32_t>(op.requests.size());
+      if (count > total) break;
+      entry->second.push_back({count,
+                               op.requests[count - 1].writes(),
+                               count == total,
+                               {op.ttls_at_stop.begin(), op.ttls_at_stop.end()}});
+    }
+    return entry->second;
+  }
+
+  // The other operation runs before and after the rest of the stopped one.
+  void finish_both(const Start& start, const SearchTrial& stopped, std::uint32_t node,
+                   const SearchTrial& gap) {
+    const SearchTrial rest = on_stopped(kResume, start.first);
+    attempt(start.second ? stopped + rest + gap + second_at(start, node) : stopped + rest);
+    if (start.second && start.can_overlap()) attempt(stopped + second_at(start, node) + gap + rest);
+  }
+
+  // The node crashes before its writes reach the node to which its clients fail over.
+  void with_failover(const Start& start) {
+    std::set<std::uint32_t> nodes{space_.node_for(start.first.user, leader_)};
+    if (mode_ == Mode::kCp) nodes.insert(space_.node_for(start.first.user, follower(0)));
+    for (const std::uint32_t node : space_.nodes > 1 ? nodes : std::set<std::uint32_t>()) {
+      const std::uint32_t next = plan_.links.nearest_to(node, space_.nodes)[1];
+      SearchTrial before = start.prelude;
+      // A held link would block the requests of a CP follower.
+      if ((mode_ == Mode::kAp || node == leader_) && !workload_.accepted.contains(Risk::kLag))
+        before.push_back({kHold, {node, next}});
+      const SearchTrial crash{{kKill, {node}}};
+      for (const Stop& stop : stops_of(start)) {
+        if (!stop.is_last) {
+          finish_both(start, before + run_at(start.first, node, stop.requests) + crash, next, {});
+        } else if (start.second) {
+          attempt(before + run_at(start.first, node) + crash + second_at(start, next));
+        }
+      }
+    }
+  }
+
+  // After the last request, this is a write whose reply is lost.
+  void with_client_crash(const Start& start) {
+    for (const Stop& stop : stops_of(start)) {
+      if (!stop.has_just_written && options_.reduction == Reduction::kPartialOrder) {
+        ++coverage_.skipped;
+        continue;
+      }
+      const SearchTrial crashed = start.prelude + run_at(start.first, leader_, stop.requests) +
+                                  on_stopped(kAbort, start.first);
+      attempt(start.second ? crashed + replicated() + second_at(start, follower(0)) : crashed);
+    }
+  }
+
+  // The operation starts so late that a deadline from an earlier write falls between its requests.
+  void with_deadline_in_gap(const Start& start) {
+    const Micros margin = replication_wait(plan_.links).time;
+    for (const Stop& stop : stops_of(start)) {
+      for (const Micros ttl : stop.is_last ? std::set<Micros>() : stop.ttls) {
+        const SearchTrial late = start.prelude + waiting(kWait, ttl - margin) +
+                                 run_at(start.first, leader_, stop.requests);
+        if (is_due(late, 2 * margin))
+          finish_both(start, late + waiting(kWait, 3 * margin), follower(0), replicated());
+      }
+    }
+  }
+
+  // A TTL that the operation sets itself does not come closer when it starts later.
+  bool is_due(const SearchTrial& stopped, Micros time) {
+    const auto [entry, is_new] = due_.try_emplace(trial_text(stopped));
+    if (!is_new || has_ended_) return entry->second;
+    const std::optional<TrialRecord> record = run_(stopped);
+    has_ended_ = !record;
+    entry->second = record && !record->operations.empty() &&
+                    std::ranges::any_of(record->operations.back().ttls_at_stop,
+                                        [&](Micros ttl) { return ttl <= time; });
+    return entry->second;
+  }
+
+  void with_client_pause(const Start& start) {
+    for (const Stop& stop : stops_of(start)) {
+      for (const Micros ttl : stop.is_last ? std::set<Micros>() : stop.ttls) {
+        finish_both(start,
+                    start.prelude + run_at(start.first, leader_, stop.requests) +
+                        waiting(kPause, ttl + replication_wait(plan_.links).time),
+                    follower(0), replicated());
+      }
+    }
+  }
+
+  const Workload& workload_;
+  const PlanOptions& plan_;
+  const Mode mode_;
+  const TrialSpace& space_;
+  const OrderOptions& options_;
+  const SearchRunner& run_;
+  const std::uint32_t leader_;
+  std::vector<Start> starts_;
+  std::map<std::string, std::vector<Stop>> stops_;  // by the trial of the operation alone
+  std::map<std::string, bool> due_;
+  std::set<std::string> tried_;
+  OrderCoverage coverage_;
+  bool has_ended_ = false;
+};
+
+}  // namespace
+
+OrderCoverage enumerate_orders(const Workload& workload, const PlanOptions& plan, Mode mode,
+                               const TrialSpace& space, const OrderOptions& options,
+                               const SearchRunner& run) {
+  return OrderEnumerator(workload, plan, mode, space, options, run).enumerate();
+}
+
+}  // namespace capstan::lab
