@@ -105,11 +105,11 @@ set(durations
   app/keyspaces_process=55 app/long_range_process=30 app/members_process=40 app/npm=90 app/python=50
   app/redis=50 app/redis_sets=45 app/restore_process=20 app/tls_process=30 app/watch_process=20
   core/storage/lmdb_space=20 lab/commands/compare_process=60 lab/commands/maelstrom=25
-  lab/run/virtual=15 laws/refusal=20 laws/renewal=5 laws/sequential=10
+  lab/run/virtual=15 lab/search/orders=30 laws/refusal=20 laws/renewal=5 laws/sequential=10
   model/mode_switch=15 planted/ap=20 sim/sim=40 sim/slow_link=10 sim/timed=40)
 # Files with long seeded loops. NAME runs a fifth of the iterations, and NAME_all runs all of them.
 set(sampled ap/engine/renewal ap/replica/expiry_model ap/replica/schedule lab/run/virtual
-  net/door/door_mutation sim/sim sim/timed)
+  lab/search/orders net/door/door_mutation sim/sim sim/timed)
 list(APPEND sampled node/startup/store_plan)
 # These sample less than a fifth.
 list(APPEND sampled laws/refusal laws/sequential)
@@ -139,7 +139,7 @@ function(capstan_doctest_suite source)
     set(labels unit)
   endif()
   if(name MATCHES "^(net|node|cli|app|lab)/|/(disk_thread|background)$"
-      AND NOT name STREQUAL lab/run/virtual)
+      AND NOT name MATCHES "^lab/(run/virtual|search/)")
     set(slots 1)
   endif()
   if(labels MATCHES "unit|simulation" AND NOT slow)

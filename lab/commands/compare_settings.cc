@@ -26,8 +26,9 @@ constexpr Option kCompareOptions[] = {
      "ap-session, ap-local",
      "", false, node::kAnyCase},
     {"accept", OptionKind::kText, "none|LIST", "", "",
-     "faults that the search omits: partition, lag, crash, clock-offset, disk-loss", "", false,
-     node::kAnyCase},
+     "faults that the search omits: partition, lag, crash, client-crash, client-pause, "
+     "clock-offset, disk-loss",
+     "", false, node::kAnyCase},
     {"trials", OptionKind::kNumber, "N", "", "",
      "trials per level in the counterexample search; 0 skips it"},
     {"replay", OptionKind::kText, "STEPS", "", "", "run only this counterexample"},

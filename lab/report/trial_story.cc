@@ -193,8 +193,9 @@ class TrialDrawing {
           !drawn.emplace(write->first, message.from, message.to).second)
         continue;
       add({kHeld,
-           is_held ? "replication is held back"
-                   : "replication takes " + duration_text(message.arrives - message.sent),
+           message.is_lost_in_crash ? "replication is lost in the crash"
+           : is_held                ? "replication is held back"
+                     : "replication takes " + duration_text(message.arrives - message.sent),
            node_lane(message.from), node_lane(message.to), message.sent});
     }
   }

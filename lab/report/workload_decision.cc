@@ -74,7 +74,6 @@ void advise(const WorkloadReport& report, Decision& decision) {
   decision.keyspaces =
       advise_keyspaces(report.workload, *decision.choice, decision.advised->deployment);
   for (const EvidenceGap& gap : decision.gaps) {
-    decision.warnings.push_back(gap_warning(report.workload, gap));
     std::erase_if(decision.keyspaces, [&](const KeyspaceAdvice& keyspace) {
       return std::ranges::find_first_of(keyspace.holds, gap.prefixes) != keyspace.holds.end();
     });
@@ -305,6 +304,8 @@ Decision decide(const WorkloadReport& report) {
     trials = " and in " + std::to_string(coverage.trials - coverage.undecided) +
              " trials that tried to break it";
     decision.gaps = choice->search->evidence.gaps(report.workload.script);
+    for (const EvidenceGap& gap : decision.gaps)
+      decision.warnings.push_back(gap_warning(report.workload, gap));
     for (const OperationCoverage& op : coverage.operations) {
       if (op.type.is_enabled && op.completed == 0)
         decision.warnings.push_back('"' + op.type.name +

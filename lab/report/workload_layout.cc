@@ -71,10 +71,12 @@ std::string answer_text(const AnswerLayout& layout) {
 }
 
 std::string answer_summary(const AnswerLayout& layout) {
-  const std::size_t end = layout.answer.find(". ");
+  const std::string& answer = layout.answer;
+  const std::size_t first = answer.find(". ");
+  const std::size_t end = first == std::string::npos ? first : answer.find(". ", first + 1);
   std::string text =
-      '\n' + plain_paragraph("Answer: " +
-                             layout.answer.substr(0, end == std::string::npos ? end : end + 1));
+      '\n' +
+      plain_paragraph("Answer: " + answer.substr(0, end == std::string::npos ? end : end + 1));
   for (const std::string& line : layout.warnings) text += plain_paragraph("Warning: " + line);
   for (const std::string& command : layout.commands) text += "  " + command + '\n';
   return text;

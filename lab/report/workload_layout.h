@@ -39,7 +39,7 @@ struct AnswerLayout {
 };
 
 std::string answer_text(const AnswerLayout& layout);
-// The end of a terminal report: the first sentence of the answer, its warnings and its commands.
+// The end of a terminal report: two sentences of the answer, its warnings and its commands.
 std::string answer_summary(const AnswerLayout& layout);
 // The unfolded counterexamples follow the answer directly. `page` has the title and the details.
 std::string answer_page(const AnswerLayout& layout, ReportPage page, const std::string& machine);

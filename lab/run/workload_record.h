@@ -89,7 +89,7 @@ struct SentRequest {
 // A time in which a chosen operation was stopped between two requests.
 struct OperationStop {
   std::uint32_t requests = 0;  // before it
-  Micros ended = 0;
+  Micros began = 0, ended = 0;
 };
 
 // The lines of a script that one operation executed.

@@ -52,7 +52,7 @@ bool adds_partner(const Call& call, const std::vector<Call>& calls) {
 std::vector<CallPair> candidates_of(const std::vector<Call>& calls, const TrialSpace& space) {
   std::vector<CallPair> all;
   for (const Call& anchor : calls) {
-    std::vector<std::uint32_t> users{(anchor.op.user + 1) % space.users};
+    std::vector<std::uint32_t> users{(anchor.op.user + 1) % space.users, anchor.op.user};
     // Only another user with the same home runs at the node of a pinned user.
     if (const std::uint32_t user = anchor.op.user;
         !space.moves_users && user + space.nodes < space.users)
@@ -70,7 +70,7 @@ std::vector<CallPair> candidates_of(const std::vector<Call>& calls, const TrialS
 }  // namespace
 
 std::vector<Meeting> find_meetings(const std::vector<Call>& calls, const PlanOptions& plan,
-                                   const TrialSpace& space, bool merges, const SearchRunner& run) {
+                                   const TrialSpace& space, const SearchRunner& run) {
   std::vector<Meeting> meetings;
   std::set<std::string> tried;
   std::set<std::pair<std::string, std::string>> known;
@@ -89,8 +89,8 @@ std::vector<Meeting> find_meetings(const std::vector<Call>& calls, const PlanOpt
     if (!tried.insert(trial_text(forward)).second) continue;
     const SequenceSummary a = summarize(forward), b = summarize(in_turn(pair.other, pair.anchor));
     if (!a.has_conflict && !b.has_conflict) continue;
-    if (known.insert(std::minmax(a.text, b.text)).second || !merges)
-      meetings.push_back({std::move(pair), merges && a.text == b.text});
+    if (known.insert(std::minmax(a.text, b.text)).second)
+      meetings.push_back({std::move(pair), a.text == b.text});
   }
   return meetings;
 }

@@ -14,8 +14,7 @@ struct Meeting {
   bool is_symmetric = false;  // it does not matter which operation is first
 };
 
-// Without `merges`, the invariant does not hold, and no meeting is symmetric.
 std::vector<Meeting> find_meetings(const std::vector<Call>& calls, const PlanOptions& plan,
-                                   const TrialSpace& space, bool merges, const SearchRunner& run);
+                                   const TrialSpace& space, const SearchRunner& run);
 
 }  // namespace capstan::lab

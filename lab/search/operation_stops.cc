@@ -34,7 +34,7 @@ void OperationStops::pass(ExecutedOperation& op, std::function<void()> next) {
   user.stopped = &op;
   user.since = client_.now();
   user.next = std::move(next);
-  op.stops.push_back({user.stop, user.since});
+  op.stops.push_back({user.stop, user.since, user.since});
   if (op.stops.size() == 1) on_first_stop_(op);
 }
 

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <map>
+#include <ranges>
 #include <set>
 #include <string>
 #include <utility>
@@ -32,13 +33,12 @@ class OrderEnumerator {
         leader_(plan.leader.value_or(0)) {}
 
   OrderCoverage enumerate() {
-    const bool reduces = options_.reduction == Reduction::kPartialOrder;
     const std::vector<Call> calls = find_calls(workload_, plan_, space_, run_);
     for (const Call& call : calls) {
       if (!space_.types[call.op.type].is_query || !call.keys.empty())
         starts_.push_back({sequence_of(call.prelude, plan_, space_), call.op});
     }
-    for (const auto& [pair, is_symmetric] : find_meetings(calls, plan_, space_, reduces, run_)) {
+    for (const auto& [pair, is_symmetric] : find_meetings(calls, plan_, space_, run_)) {
       ++coverage_.pairs;
       const SearchTrial prelude = sequence_of(pair.prelude, plan_, space_);
       starts_.push_back({prelude, pair.anchor, pair.other});
@@ -51,6 +51,9 @@ class OrderEnumerator {
     for_each_start(&OrderEnumerator::with_failover);
     for_each_start(&OrderEnumerator::with_client_crash);
     for_each_start(&OrderEnumerator::with_client_pause);
+    if (options_.before_rare_faults) options_.before_rare_faults();
+    for_each_start(&OrderEnumerator::with_clock_offset);
+    for_each_start(&OrderEnumerator::with_disk_loss);
     if (!has_ended_) coverage_.completed = OrderCoverage::Bound::kOneFault;
     return coverage_;
   }
@@ -68,7 +71,7 @@ class OrderEnumerator {
   // The first operation after some of its requests.
   struct Stop {
     std::uint32_t requests = 0;
-    bool has_just_written = false, is_last = false;
+    bool has_written = false, is_last = false;
     std::set<Micros> ttls = {};
   };
 
@@ -110,6 +113,11 @@ class OrderEnumerator {
     return {{.kind = kind, .time = std::max<Micros>(time, 0) / kMillisecond * kMillisecond}};
   }
   SearchTrial replicated() const { return {replication_wait(plan_.links)}; }
+  // Writes are on their way when another fault strikes, however short the link is.
+  SearchTrial hold(std::uint32_t from, std::uint32_t to) const {
+    if (from == to || workload_.accepted.contains(Risk::kLag)) return {};
+    return {{kHold, {from, to}}};
+  }
 
   // ---- Nodes
 
@@ -174,6 +182,22 @@ class OrderEnumerator {
     }
   }
 
+  // The second operation's node has not seen the timestamps of the first.
+  void with_clock_offset(const Start& start) {
+    if (!start.second) return;
+    const std::uint32_t a = space_.node_for(start.first.user, leader_);
+    const std::uint32_t b = space_.node_for(start.second->user, follower(0));
+    for (const std::uint32_t ahead : {a, b})
+      interleave(start, a, b, SearchTrial{{kClock, {ahead}, 900 * kMillisecond}} + hold(a, b), {});
+  }
+
+  void with_disk_loss(const Start& start) {
+    if (space_.minority() == 0 || space_.types[start.first.type].is_query) return;
+    const std::uint32_t node = space_.node_for(start.first.user, leader_);
+    attempt(start.prelude + hold(node, follower(0)) + run_at(start.first, node) +
+            SearchTrial{{kWipe, {node}}} + second_at(start, follower(0)));
+  }
+
   // ---- Faults at a stop
 
   const std::vector<Stop>& stops_of(const Start& start) {
@@ -187,10 +211,11 @@ class OrderEnumerator {
       const TrialOperation& op = record->operations.back();
       total = static_cast<std::uint32_t>(op.requests.size());
       if (count > total) break;
-      entry->second.push_back({count,
-                               op.requests[count - 1].writes(),
-                               count == total,
-                               {op.ttls_at_stop.begin(), op.ttls_at_stop.end()}});
+      entry->second.push_back(
+          {count,
+           std::ranges::any_of(op.requests | std::views::take(count), &SentRequest::writes),
+           count == total,
+           {op.ttls_at_stop.begin(), op.ttls_at_stop.end()}});
     }
     return entry->second;
   }
@@ -209,10 +234,9 @@ class OrderEnumerator {
     if (mode_ == Mode::kCp) nodes.insert(space_.node_for(start.first.user, follower(0)));
     for (const std::uint32_t node : space_.nodes > 1 ? nodes : std::set<std::uint32_t>()) {
       const std::uint32_t next = plan_.links.nearest_to(node, space_.nodes)[1];
-      SearchTrial before = start.prelude;
       // A held link would block the requests of a CP follower.
-      if ((mode_ == Mode::kAp || node == leader_) && !workload_.accepted.contains(Risk::kLag))
-        before.push_back({kHold, {node, next}});
+      const SearchTrial before =
+          mode_ == Mode::kAp || node == leader_ ? start.prelude + hold(node, next) : start.prelude;
       const SearchTrial crash{{kKill, {node}}};
       for (const Stop& stop : stops_of(start)) {
         if (!stop.is_last) {
@@ -227,10 +251,7 @@ class OrderEnumerator {
   // After the last request, this is a write whose reply is lost.
   void with_client_crash(const Start& start) {
     for (const Stop& stop : stops_of(start)) {
-      if (!stop.has_just_written && options_.reduction == Reduction::kPartialOrder) {
-        ++coverage_.skipped;
-        continue;
-      }
+      if (!stop.has_written) continue;
       const SearchTrial crashed = start.prelude + run_at(start.first, leader_, stop.requests) +
                                   on_stopped(kAbort, start.first);
       attempt(start.second ? crashed + replicated() + second_at(start, follower(0)) : crashed);

@@ -3,14 +3,15 @@
 //
 //   calls ─► pairs that meet ─► nodes ─► state of the links ─► schedules, or a fault at each stop
 //
-// The orders without a fault come first and the faults of a client last, so a counterexample has
-// the most ordinary cause.
+// The orders without a fault come first, then faults of the network, crashes, faults of a client,
+// clock offsets and lost disks. A counterexample thus has the most ordinary cause.
 //
 // Invariants: an order passes TrialSpace::check(), and has no fault that the workload accepts. The
 // sequence of orders depends only on the workload and on their results.
 #pragma once
 
 #include <cstdint>
+#include <functional>
 #include <string_view>
 
 #include "lab/search/call_finder.h"
@@ -34,6 +35,8 @@ inline constexpr std::string_view kOrderBounds[] = {"none", "no_fault", "one_fau
 struct OrderOptions {
   std::uint64_t limit = 0;  // of the orders
   Reduction reduction = Reduction::kPartialOrder;
+  // Optional. It lets other trials precede the orders with a clock offset or a lost disk.
+  std::function<void()> before_rare_faults = {};
 };
 
 OrderCoverage enumerate_orders(const Workload& workload, const PlanOptions& plan, Mode mode,

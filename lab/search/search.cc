@@ -11,6 +11,15 @@
 namespace capstan::lab {
 namespace {
 
+// A stop lasts as long as the steps in it, and these can include a sleep or an election.
+bool has_client_pause(const TrialRecord& result, const LinkLatency& links) {
+  return std::ranges::any_of(result.operations, [&](const TrialOperation& op) {
+    if (op.ttls_at_stop.empty()) return false;
+    const Micros length = op.stops.back().ended - op.stops.front().began;
+    return length > std::max(std::ranges::min(op.ttls_at_stop), 4 * replication_wait(links).time);
+  });
+}
+
 class LevelSearch {
  public:
   LevelSearch(const Workload& workload, const PlanOptions& plan, const Deployment& deployment,
@@ -30,11 +39,9 @@ class LevelSearch {
     for (const OperationType& type : executor_.space().types)
       search_.coverage.operations.push_back({type});
     meet_known(generator, total);
-    if (!options_.only_known && continues()) enumerate(generator, total);
-    for (std::uint32_t i = 0; i < total && !options_.only_known && continues(); ++i) {
-      if (options_.on_progress) options_.on_progress(i, total);
-      attempt(generator.next(i, total), &generator);
-      generator.run_directed(i, total, [&](const SearchTrial& trial) { return attempt(trial); });
+    if (!options_.only_known && continues()) {
+      enumerate(generator, total);
+      run_random(generator, total, total);
     }
     search_.is_complete = continues() && !options_.only_known;
     if (search_.is_complete) {
@@ -52,6 +59,14 @@ class LevelSearch {
 
   bool continues() const { return !search_.counterexample && !executor_.failure() && !failure_; }
 
+  TrialRecord execute(TrialExecutor& executor, const SearchTrial& trial) const {
+    TrialRecord result = executor.run(trial);
+    if (result.fails() && workload_.accepted.contains(Risk::kClientPause) &&
+        has_client_pause(result, plan_.links))
+      result.kind = TrialRecord::Kind::kPassed;
+    return result;
+  }
+
   void record(const SearchTrial& trial, const TrialRecord& result, TrialExecutor& executor) {
     search_.coverage.add(trial, result);
     search_.evidence.add(result, executor.space().types);
@@ -62,19 +77,20 @@ class LevelSearch {
     Counterexample found{trial, result};
     if (&executor != &executor_) {
       const SearchTrial same = as_executed(trial, result);
-      if (TrialRecord again = executor_.run(same); again.kind == result.kind) {
+      if (TrialRecord again = execute(executor_, same); again.kind == result.kind) {
         found = {same, std::move(again)};
         failing = &executor_;
       }
     }
-    search_.counterexample = shrink(std::move(found), executor.space(),
-                                    std::bind_front(&TrialExecutor::run, failing), budget_);
+    search_.counterexample = shrink(
+        std::move(found), executor.space(),
+        [&](const SearchTrial& one) { return execute(*failing, one); }, budget_);
     if (failing != &executor_) search_.counterexample->seed = kEnumerationSeed;
   }
 
   TrialRecord attempt(const SearchTrial& trial, TrialGenerator* learner = nullptr) {
     if (!continues()) return {};
-    TrialRecord result = executor_.run(trial);
+    TrialRecord result = execute(executor_, trial);
     if (learner != nullptr) learner->learn(trial, result);
     record(trial, result, executor_);
     return result;
@@ -97,6 +113,15 @@ class LevelSearch {
     }
   }
 
+  void run_random(TrialGenerator& generator, std::uint32_t until, std::uint32_t total) {
+    for (; next_random_ < until && continues(); ++next_random_) {
+      if (options_.on_progress) options_.on_progress(next_random_, total);
+      attempt(generator.next(next_random_, total), &generator);
+      generator.run_directed(next_random_, total,
+                             [&](const SearchTrial& trial) { return attempt(trial); });
+    }
+  }
+
   // It has its own cluster, because the seed decides the initial data and the network's jitter.
   void enumerate(TrialGenerator& generator, std::uint32_t total) {
     PlanOptions plan = plan_;
@@ -105,16 +130,20 @@ class LevelSearch {
     const auto run = [&](const SearchTrial& trial) -> std::optional<TrialRecord> {
       if (!continues() || executor.failure()) return std::nullopt;
       if (options_.on_order) options_.on_order(search_.coverage.trials);
-      TrialRecord result = executor.run(trial);
+      TrialRecord result = execute(executor, trial);
       if (std::ranges::all_of(trial,
                               [](const TrialStep& step) { return !step.risk() && step.stop == 0; }))
         generator.learn(trial, result);
       record(trial, result, executor);
       return continues() ? std::optional(std::move(result)) : std::nullopt;
     };
+    const OrderOptions options{.limit = kOrdersPerTrial * total, .before_rare_faults = [&] {
+                                 run_random(generator, TrialGenerator::first_with_rare_fault(total),
+                                            total);
+                               }};
     if (!executor.failure()) {
-      search_.orders = enumerate_orders(workload_, plan, deployment_.mode(), executor.space(),
-                                        {.limit = kOrdersPerTrial * total}, run);
+      search_.orders =
+          enumerate_orders(workload_, plan, deployment_.mode(), executor.space(), options, run);
     }
     failure_ = executor.failure();
   }
@@ -126,6 +155,7 @@ class LevelSearch {
   TrialExecutor executor_;
   GapCloser gap_closer_;
   SearchResult search_;
+  std::uint32_t next_random_ = 0;
   std::int64_t budget_ = kKnownBudget;  // of the shrinker
   std::optional<RunFailure> failure_;
 };

@@ -1,6 +1,6 @@
 // Searches for a run that breaks a workload at one level (docs/search.md).
 //
-//   known counterexamples ─► all orders of two operations ─► random and directed trials ─► gaps
+//   known counterexamples ─► orders of two operations ─► random and directed trials ─► gaps
 //
 // Invariant: counts bound the search, so its result depends only on its arguments.
 #pragma once

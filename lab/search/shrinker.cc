@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <cstdint>
+#include <map>
 #include <ranges>
 #include <set>
 #include <string>
@@ -29,6 +30,7 @@ class TrialShrinker {
       remove_steps();
       for (std::size_t i = 0; i < best_.trial.size(); ++i) simplify(i);
     }
+    minimize_draws();
   }
 
  private:
@@ -64,6 +66,21 @@ class TrialShrinker {
         if (attempt(std::move(trial))) attempt(as_executed(best_.trial, best_.result));
       }
     }
+  }
+
+  // Small numbers are easier to read. Draws that are equal stay equal.
+  void minimize_draws() {
+    constexpr std::int64_t kReadable = 100;
+    std::map<std::int64_t, std::int64_t> smaller;
+    SearchTrial trial = best_.trial;
+    for (TrialStep& step : trial) {
+      for (Draw& draw : step.op.draws) {
+        if (draw.high - draw.low > kReadable && step.repeat == 1)
+          draw.value =
+              smaller.try_emplace(draw.value, draw.low + std::ssize(smaller)).first->second;
+      }
+    }
+    attempt(std::move(trial));
   }
 
   void remove_steps() {

@@ -30,6 +30,8 @@ class TrialGenerator {
 
   // It grows with the number of pairs.
   std::uint32_t default_trials() const;
+  // The earlier trials have no clock offset and no lost disk.
+  static std::uint32_t first_with_rare_fault(std::uint32_t total) { return 80 * total / 100; }
   SearchTrial next(std::uint32_t index, std::uint32_t total);
   // Runs the trials that follow trial `index` and aim at the counts and times of the workload. They
   // do not change the results of next().

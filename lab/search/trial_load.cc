@@ -205,7 +205,12 @@ void TrialLoad::inject(const TrialStep& step, Micros now) {
     if (step.kind == kClock) cluster_.set_clock_offset(node, step.time);
     if (step.kind == kKill) cluster_.kill(node);
     if (step.kind == kWipe) cluster_.lose_disk(node);
-    if (step.kind == kKill || step.kind == kWipe) down_.insert(node);
+    if (step.kind != kKill && step.kind != kWipe) continue;
+    down_.insert(node);
+    for (ReplicationMessage& message : result_.messages) {
+      if (message.from == node && message.arrives > now)
+        message = {node, message.to, message.sent, Operation::kNever, true};
+    }
   }
   for (std::uint32_t a = 0; a < plan_.nodes; ++a) {
     for (std::uint32_t b = 0; b < plan_.nodes; ++b) cluster_.block(a, b, sides_[a] != sides_[b]);

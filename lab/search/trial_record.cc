@@ -21,13 +21,13 @@ void transfer(Io& io, Value& v) {
            v.completion, v.outcome, v.commands, v.sends_eval, v.transcript, v.draws, v.accesses,
            v.observed, v.route, v.requests, v.lines, v.ttls_at_stop, v.stops, v.is_aborted);
   } else if constexpr (std::is_same_v<Value, OperationStop>) {
-    fields(v.requests, v.ended);
+    fields(v.requests, v.began, v.ended);
   } else if constexpr (std::is_same_v<Value, SentRequest>) {
     fields(v.text, v.reply, v.accesses, v.attempts, v.found_data);
   } else if constexpr (std::is_same_v<Value, SentRequest::Attempt>) {
     fields(v.node, v.start, v.end, v.failure);
   } else if constexpr (std::is_same_v<Value, ReplicationMessage>) {
-    fields(v.from, v.to, v.sent, v.arrives);
+    fields(v.from, v.to, v.sent, v.arrives, v.is_lost_in_crash);
   } else if constexpr (std::is_same_v<Value, ExecutedLines>) {
     fields(v.ran, v.before_write, v.code);
   } else if constexpr (std::is_same_v<Value, std::set<std::uint32_t>>) {

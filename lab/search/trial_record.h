@@ -39,6 +39,7 @@ struct TrialOperation {
 struct ReplicationMessage {
   std::uint32_t from = 0, to = 0;
   Micros sent = 0, arrives = Operation::kNever;  // never: it is held or lost
+  bool is_lost_in_crash = false;
 };
 
 struct TrialRecord {

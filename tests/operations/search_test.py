@@ -6,6 +6,7 @@ They follow from invariant confluence, the roles in Terry's baseball game and se
 
 import collections
 import itertools
+import json
 import re
 import shlex
 from pathlib import Path
@@ -15,9 +16,10 @@ from cluster import assert_equal
 from compare_command import Compare
 
 KNOWN = {path.stem: path for path in sorted(Path(__file__).with_name("known_answers").iterdir())}
-SAMPLE = ("unique-names", "likes", "radio-reporter", "scoreboards")
+SAMPLE = ("unique-names", "likes", "radio-reporter", "scoreboards", "published-bundle")
 SHORT = ("--seeds=1", "--rtt=40ms", "--rate=10", "--duration=2s")
-HOLDS = ' invariant("holds", function() end)'
+# It holds at every level, and a faulty store breaks it.
+HOLDS = ' invariant("holds", function() return not db.call("GET", "unused") end)'
 WRITE = 'operation("write", 1, function() db.call("SET", "k/1", 1) end) '
 
 
@@ -44,6 +46,150 @@ def a_workload_gets_its_known_answer(name, seed):
     for column in map(run.json.get, run.json["columns"]):
         assert not column["search"] or column["search"]["undecided"] == 0, run.text
         assert not column["search"] or not column["search"]["unreached"], run.text
+    if chosen := run.json["decision"]["column"]:
+        assert_equal(run.json[chosen]["search"]["orders"]["completed"], "one_fault")
+        assert not run.json["decision"]["gaps"] and run.json["decision"]["commands"], run.text
+
+
+def replay_steps(report):
+    found = report[report["columns"][0]]["search"]["counterexample"]
+    return [step.split(":")[0] for step in found["replay"].split()[-1].split(",")]
+
+
+# The script, the level, its accepted risks, and the steps that only the enumeration tries.
+ORDERS = ["cache-aside/cp//run", "published-bundle/ap-local/disk-loss/kill",
+          "incr-then-expire/cp/crash,lag,partition/abort", "exists-then-incr/cp/client-pause/wait",
+          "unfenced-lock/cp/none/pause", "mutual-likes/ap-write-quorum/partition/hold",
+          "rare-branch/ap-local//run", "offset-ranges/ap-local//run"]
+
+
+@case(ORDERS, ["0ms", "40ms"], sample=lambda _row, rtt: rtt == "40ms")
+def the_enumeration_finds_a_race_at_every_seed(row, rtt):
+    name, level, accepted, step = row.split("/")
+    flags = [f"--workload={KNOWN[name]}", f"--levels={level}", "--seeds=1", f"--rtt={rtt}",
+             "--rate=1", "--duration=1s", *([f"--accept={accepted}"] if accepted else [])]
+    first, again = (Compare(*flags, f"--seed={seed}") for seed in (1, 2))
+    searches = [run.json[run.json["columns"][0]]["search"] for run in (first, again)]
+    assert step in replay_steps(first.json), first.text
+    assert_equal(searches[0]["orders"], searches[1]["orders"])
+    assert_equal(searches[0]["trials"], searches[1]["trials"])
+    assert searches[0]["orders"]["completed"] != "one_fault", searches[0]
+    assert " violates " in Compare(*shlex.split(searches[1]["counterexample"]["replay"])[2:]).text
+
+
+@case
+def the_answer_states_the_completed_bound():
+    reports = [run_known("unique-names", "cp-local", f"--trials={trials}", f"--seed={trials}").json
+               for trials in (1, 15, 60, 61)]
+    orders = [report["cp_local"]["search"]["orders"] for report in reports]
+    assert_equal([one["completed"] for one in orders], ["none", "no_fault"] + 2 * ["one_fault"])
+    assert_equal(orders[2], orders[3])
+    for report, phrase in zip(reports, ["only 10 orders", "did not complete those with one fault",
+                                        f"all {orders[2]['run']} orders of two operations"]):
+        assert phrase in report["decision"]["text"], report["decision"]
+
+
+@case(["unfenced-lock/client-pause", "lease/client-pause", "incr-then-expire/client-crash"],
+      sample=lambda row: "lease" not in row)
+def a_client_fault_can_be_accepted(row):
+    name, risk = row.split("/")
+    text = KNOWN[name].read_text().replace("db.sleep(2)", "")
+    others = "crash,lag,partition,clock-offset,disk-loss"
+    decision = run_script(text, f"--accept={others}", levels="cp").json["decision"]
+    assert decision["application_bug"] and f"--accept={risk}" in decision["text"], decision
+    assert_equal(answer_of(run_script(text, f"--accept={others},{risk}", levels="cp").json), "cp")
+
+
+COUNTED = """
+    operation("count", 1, function() db.call("INCR", "hits/" .. math.random(9)) end)
+    invariant("no negative count", function() return (db.call("GET", "hits/1") or 0) + 0 >= 0 end)
+"""
+GAPS = {
+    "invariant": (KNOWN["unique-names"].read_text()
+                  + 'invariant("typo", function(ops) return not ops[1] or ops[1].name ~= "x" end)',
+                  {"kind": "invariant_never_failed", "names": ["typo"]}, []),
+    "lines": (COUNTED + """operation("buy", 1, function()
+          db.call("INCR", "sold/" .. math.random(9))
+          if db.call("GET", "sale") then
+            db.call("INCR", "sold/0")
+          end
+        end)""", {"kind": "lines_never_ran", "names": ["buy"], "lines": [7]}, ["hits/"]),
+    "prefix": (COUNTED + """
+        operation("low", 1, function() db.call("INCR", "user/" .. math.random(10)) end)
+        operation("high", 1, function() db.call("INCR", "user/" .. math.random(100, 200)) end)""",
+               {"kind": "operations_never_met", "names": ["high", "low"], "prefixes": ["user/"]},
+               ["hits/"]),
+}
+
+
+@case(GAPS, ["lf", "crlf"], sample=lambda _name, newline: newline == "lf")
+def a_gap_in_the_evidence_withholds_the_deploy_command(name, newline):
+    text, expected, deployed = GAPS[name]
+    text = text.replace("\n", "\r\n") if newline == "crlf" else text
+    run = run_script(text, "--accept=disk-loss", levels="cp" if name == "invariant" else "ap-local")
+    decision = run.json["decision"]
+    (gap,) = decision["gaps"]
+    assert_equal({field: gap[field] for field in expected}, expected)
+    assert_equal([command.split()[:4] for command in decision["commands"]],
+                 [["capstan", "keyspace", "create", prefix] for prefix in deployed])
+    warning = decision["warnings"][0]
+    assert "EVIDENCE IS INCOMPLETE" in decision["text"].split(". ")[0], decision
+    assert "capstan serve" not in run.text + run.file(".html"), run.text
+    assert warning in " ".join(run.text.split("Answer: ")[1].split()), run.text
+
+
+@case(["cart/ap-local-crdt", "seats/cp"], sample=lambda row: row == "cart/ap-local-crdt")
+def code_for_another_data_model_is_no_gap(row):
+    name, level = row.split("/")
+    decision = Compare(f"--workload={name}", f"--levels={level}", "--trials=60", "--seeds=1",
+                       "--rate=5").json["decision"]
+    assert decision["column"] and not decision["gaps"], decision
+
+
+@case
+def the_commands_use_a_stronger_level_that_costs_nothing():
+    def advised(text):
+        decision = run_script(text + HOLDS, levels="cp,cp-local", trials=10).json["decision"]
+        return decision["column"], decision["advised"], decision["commands"][0]
+
+    assert_equal(advised(WRITE), ("cp_local", "cp", "capstan serve --mode=cp"))
+    assert_equal(advised(WRITE + 'query("read", 1, function() db.call("GET", "k/1") end)'),
+                 ("cp_local", "cp_local", "capstan serve --mode=cp --consistency=local"))
+
+
+@case
+def a_forced_draw_is_stated():
+    text = """operation("a", 1, function(op)
+          op.was_taken = db.call("INCR", "id/" .. math.random(2 ^ 40)) > 1
+        end)
+        invariant("unique", function(ops) return not (ops[2] and ops[2].was_taken) end)"""
+    assert "draw the same random number" in run_script(text, levels="cp").json["decision"]["text"]
+
+
+@case
+def the_counterexample_is_drawn_after_the_answer():
+    run = run_known("published-bundle", "ap-local,ap-session", "--trials=30")
+    page = run.file(".html").split("<main>")[1]
+    marks = ['class="verdict"', 'class="sequence"', "<b>User 1</b><b>User 2</b><b>n1</b>",
+             "SET bundle/1 files", 'class="held"', "n1 crashes.", "GET bundle/1", "<span>nil",
+             "capstan serve"]
+    assert_equal(sorted(marks, key=page.index), marks)
+    assert run.text.split("\nAnswer: ")[1].startswith("AP session is"), run.text
+
+
+@case
+def a_stopped_operation_continues_where_a_step_needs_it():
+    text = 'operation("a", 1, function() for _ = 1, 3 do db.call("INCR", "n") end end)' + HOLDS
+    for steps, replies in {
+        "run:o1:u1:n1:s1,run:o1:u2:n1:s2,resume:u1:s2,resume:u2": [[1], [2, 3], [4], [5], [6]],
+        "run:o1:u1:n1:s2,run:o1:u1:n1": [[1, 2], [3], [4, 5, 6]],
+        "run:o1:u1:n1:s2,abort:u1,resume:u1,run:o1:u2:n1": [[1, 2], [], [3, 4, 5]],
+        "resume:u1,abort:u2,run:o1:u1:n1:s9": [[1, 2, 3]],
+    }.items():
+        run = Compare("--workload=w.lua", "--levels=cp", f"--replay={steps}", "--json",
+                      files={"w.lua": text})
+        assert_equal([[int(one) for one in re.findall(r"-> (\d+)", step["requests"])]
+                      for step in json.loads(run.text)["cp"]["steps"]], replies)
 
 
 @case(["unique-names/ap-local/2", "on-call/ap-quorum/2", "foreign-key-deletes/ap-quorum/3",
@@ -358,6 +504,9 @@ def mistakes_are_named():
         "--replay=run:o1": "is malformed",
         "--replay=wait:t1:t2": "is malformed",
         "--replay=run:o9:u1:n1": "does not run",
+        "--replay=run:o1:u1:n1:s1:x2": "is malformed",
+        "--replay=hold:n1": "is malformed",
+        "--replay=resume:u999999": "unknown user",
         "--replay=cut:n4": "unknown node",
         "--replay=wipe:n1,wipe:n2": "more than a minority",
         "--replay=run:o1:u1:n2 --routing=pinned": "moves a user",
