@@ -96,6 +96,17 @@ std::string gap_sentence(const Decision& decision) {
          "; see the warnings.";
 }
 
+// The sentences that a reader needs with the first one.
+std::string qualifications(const Decision& decision) {
+  std::string text = decision.gaps.empty() ? "" : gap_sentence(decision);
+  if (decision.advised != decision.choice && !decision.commands.empty())
+    text += ' ' + decision.advised->deployment.label() +
+            " was as fast and as available, and guarantees more, so the commands use it.";
+  if (const auto& search = decision.choice->search)
+    text += " The search ran " + orders_phrase(search->orders) + '.';
+  return text;
+}
+
 std::string costs_of(const WorkloadFigures& choice, const WorkloadFigures& fastest) {
   std::vector<std::string> costs;
   if (choice.unserved() > 0)
@@ -161,9 +172,6 @@ std::string conditions_of(const WorkloadReport& report, const Decision& decision
   const WorkloadFigures& choice = *decision.choice;
   const Deployment& chosen = choice.deployment;
   std::string text;
-  if (decision.advised != &choice)
-    text += ' ' + decision.advised->deployment.label() +
-            " was as fast and as available, and guarantees more, so the commands use it.";
   std::vector<std::string> ties;
   for (const WorkloadFigures* tie : decision.ties) {
     if (!chosen.is_weaker_than(tie->deployment)) ties.push_back(tie->deployment.label());
@@ -319,8 +327,6 @@ Decision decide(const WorkloadReport& report) {
     if (!decision.gaps.empty())
       trials += coverage.unreached.empty() ? ", but the EVIDENCE IS INCOMPLETE"
                                            : ", and the EVIDENCE IS INCOMPLETE";
-    trials += '.' + (decision.gaps.empty() ? "" : gap_sentence(decision)) + " The search ran " +
-              orders_phrase(choice->search->orders);
   }
   if (lacks_measured_writes(*choice)) {
     decision.warnings.emplace_back(
@@ -329,8 +335,7 @@ Decision decide(const WorkloadReport& report) {
   }
   decision.choice = choice;
   advise(report, decision);
-  decision.text = choice->deployment.label() + " is the fastest level that " + goal + trials +
-                  ". The mean latency was " + mean_latency_text(choice) + '.' +
+  decision.text = choice->deployment.label() + " is the fastest level that " + goal + trials + '.' + qualifications(decision) + " The mean latency of " + choice->deployment.label() + " was " + mean_latency_text(choice) + '.' +
                   costs_of(*choice, report.columns[order.front()]) +
                   conditions_of(report, decision);
   return decision;
