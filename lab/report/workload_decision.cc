@@ -335,7 +335,9 @@ Decision decide(const WorkloadReport& report) {
   }
   decision.choice = choice;
   advise(report, decision);
-  decision.text = choice->deployment.label() + " is the fastest level that " + goal + trials + '.' + qualifications(decision) + " The mean latency of " + choice->deployment.label() + " was " + mean_latency_text(choice) + '.' +
+  decision.text = choice->deployment.label() + " is the fastest level that " + goal + trials + '.' +
+                  qualifications(decision) + " The mean latency of " + choice->deployment.label() +
+                  " was " + mean_latency_text(choice) + '.' +
                   costs_of(*choice, report.columns[order.front()]) +
                   conditions_of(report, decision);
   return decision;

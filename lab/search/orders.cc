@@ -154,10 +154,12 @@ class OrderEnumerator {
     }
   }
 
-  // A step at another node follows after replication, and also at once.
+  // A step at another node follows after replication, and also at once. Two nodes come first,
+  // because their counterexample often needs no overlap.
   void without_fault(const Start& start) {
     if (!start.second) return;
-    for (const auto& [a, b] : placements(start)) {
+    const auto all = placements(start);
+    for (const auto& [a, b] : all | std::views::reverse) {
       interleave(start, a, b, {}, {});
       if (a != b) interleave(start, a, b, {}, replicated());
     }
