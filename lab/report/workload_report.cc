@@ -194,9 +194,13 @@ std::string client_assumptions(const WorkloadReport& report) {
           ". It never repeats a write whose outcome is unknown. Latency includes the retries. ";
   text += report.workload.script.empty() ? "A read-modify-write" : "db.read_for_update";
   text += " uses compare-and-set in CP mode, and is not atomic in AP mode.";
-  text +=
-      " A write counts as lost if the store discarded it, or if a client overwrote it without "
-      "having read it. The second can happen at any level.";
+  const auto loses_at_cp = [](const WorkloadFigures& f) {
+    return f.deployment.mode() == Mode::kCp && f.lost.operations > 0;
+  };
+  if (std::ranges::any_of(report.columns, loses_at_cp))
+    text +=
+        " The lost writes of CP are lost updates of the application: an operation read a key, "
+        "and then overwrote a newer value. The store applied every acknowledged write.";
   if (std::ranges::any_of(report.columns, &WorkloadFigures::lost_is_lower_bound))
     text += " Lost writes are a lower bound for commands other than SET and MSET.";
   if (report.workload.has_crdt_variant && report.workload.script.empty())

@@ -44,17 +44,19 @@ class OrderEnumerator {
       starts_.push_back({prelude, pair.anchor, pair.other});
       if (!is_symmetric) starts_.push_back({prelude, pair.other, pair.anchor});
     }
-    for_each_start(&OrderEnumerator::without_fault);
-    if (!has_ended_) coverage_.completed = OrderCoverage::Bound::kNoFault;
-    for_each_start(&OrderEnumerator::with_deadline_in_gap);
-    for_each_start(&OrderEnumerator::with_link_faults);
-    for_each_start(&OrderEnumerator::with_failover);
-    for_each_start(&OrderEnumerator::with_client_crash);
-    for_each_start(&OrderEnumerator::with_client_pause);
+    const bool covers_no_fault = for_each_start(&OrderEnumerator::without_fault);
+    bool covers_faults = true;
+    for (const auto orders :
+         {&OrderEnumerator::with_deadline_in_gap, &OrderEnumerator::with_link_faults,
+          &OrderEnumerator::with_failover, &OrderEnumerator::with_client_crash,
+          &OrderEnumerator::with_client_pause})
+      covers_faults &= for_each_start(orders);
     if (options_.before_rare_faults) options_.before_rare_faults();
-    for_each_start(&OrderEnumerator::with_clock_offset);
-    for_each_start(&OrderEnumerator::with_disk_loss);
-    if (!has_ended_) coverage_.completed = OrderCoverage::Bound::kOneFault;
+    for (const auto orders :
+         {&OrderEnumerator::with_clock_offset, &OrderEnumerator::with_disk_loss})
+      covers_faults &= for_each_start(orders);
+    using enum OrderCoverage::Bound;
+    if (covers_no_fault) coverage_.completed = covers_faults ? kOneFault : kNoFault;
     return coverage_;
   }
 
@@ -75,23 +77,37 @@ class OrderEnumerator {
     std::set<Micros> ttls = {};
   };
 
-  void for_each_start(void (OrderEnumerator::*orders)(const Start&)) {
+  // Each kind of fault has its own limit, so the numerous link faults displace no other kind.
+  // Returns whether all orders ran.
+  bool for_each_start(void (OrderEnumerator::*orders)(const Start&)) {
+    work_ = 0;
+    is_cut_short_ = false;
     for (const Start& start : starts_) (this->*orders)(start);
+    return !is_cut_short_;
   }
 
-  // Returns the requests of the last two operations, or nothing once the enumeration has ended.
+  std::optional<TrialRecord> run_within_limit(const SearchTrial& trial) {
+    constexpr std::size_t kRequestsPerOrder = 32;
+    std::optional<TrialRecord> record;
+    if (!is_cut_short_ && work_ < options_.limit) record = run_(trial);
+    is_cut_short_ = !record;
+    if (!record) return std::nullopt;
+    std::size_t requests = 0;
+    for (const TrialOperation& op : record->operations) requests += op.requests.size();
+    work_ += 1 + requests / kRequestsPerOrder;
+    return record;
+  }
+
+  // Returns the requests of the last two operations, or nothing if no more orders may run.
   std::optional<RequestsOfPair> attempt(const SearchTrial& trial) {
     const bool is_accepted = std::ranges::any_of(trial, [&](const TrialStep& step) {
       return step.risk() && workload_.accepted.contains(*step.risk());
     });
-    if (has_ended_) return std::nullopt;
+    if (is_cut_short_) return std::nullopt;
     if (is_accepted || !tried_.insert(trial_text(trial)).second) return RequestsOfPair();
-    has_ended_ = coverage_.orders == options_.limit;
-    if (has_ended_) return std::nullopt;
-    ++coverage_.orders;
-    std::optional<TrialRecord> record = run_(trial);
-    has_ended_ = !record;
+    std::optional<TrialRecord> record = run_within_limit(trial);
     if (!record) return std::nullopt;
+    ++coverage_.orders;
     std::vector<TrialOperation>& done = record->operations;
     if (done.size() < 2) return RequestsOfPair();
     return RequestsOfPair{std::move(done.end()[-2].requests), std::move(done.back().requests)};
@@ -203,23 +219,19 @@ class OrderEnumerator {
   // ---- Faults at a stop
 
   const std::vector<Stop>& stops_of(const Start& start) {
-    const SearchTrial alone = start.prelude + run_at(start.first, leader_);
-    const auto [entry, is_new] = stops_.try_emplace(trial_text(alone));
-    for (std::uint32_t count = 1, total = 1; is_new && count <= total && !has_ended_; ++count) {
-      const std::optional<TrialRecord> record =
-          run_(start.prelude + run_at(start.first, leader_, count));
-      has_ended_ = !record;
+    std::vector<Stop>& stops = stops_[trial_text(start.prelude + run_at(start.first, leader_))];
+    while (stops.empty() || !stops.back().is_last) {
+      const auto count = static_cast<std::uint32_t>(stops.size() + 1);
+      const auto record = run_within_limit(start.prelude + run_at(start.first, leader_, count));
       if (!record || record->operations.empty()) break;
       const TrialOperation& op = record->operations.back();
-      total = static_cast<std::uint32_t>(op.requests.size());
-      if (count > total) break;
-      entry->second.push_back(
+      stops.push_back(
           {count,
            std::ranges::any_of(op.requests | std::views::take(count), &SentRequest::writes),
-           count == total,
+           count >= op.requests.size(),
            {op.ttls_at_stop.begin(), op.ttls_at_stop.end()}});
     }
-    return entry->second;
+    return stops;
   }
 
   // The other operation runs before and after the rest of the stopped one.
@@ -276,9 +288,8 @@ class OrderEnumerator {
   // A TTL that the operation sets itself does not come closer when it starts later.
   bool is_due(const SearchTrial& stopped, Micros time) {
     const auto [entry, is_new] = due_.try_emplace(trial_text(stopped));
-    if (!is_new || has_ended_) return entry->second;
-    const std::optional<TrialRecord> record = run_(stopped);
-    has_ended_ = !record;
+    if (!is_new) return entry->second;
+    const std::optional<TrialRecord> record = run_within_limit(stopped);
     entry->second = record && !record->operations.empty() &&
                     std::ranges::any_of(record->operations.back().ttls_at_stop,
                                         [&](Micros ttl) { return ttl <= time; });
@@ -308,7 +319,8 @@ class OrderEnumerator {
   std::map<std::string, bool> due_;
   std::set<std::string> tried_;
   OrderCoverage coverage_;
-  bool has_ended_ = false;
+  std::uint64_t work_ = 0;  // of the current kind of fault; see OrderOptions::limit
+  bool is_cut_short_ = false;
 };
 
 }  // namespace

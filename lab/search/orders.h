@@ -33,7 +33,8 @@ struct OrderCoverage {
 inline constexpr std::string_view kOrderBounds[] = {"none", "no_fault", "one_fault"};
 
 struct OrderOptions {
-  std::uint64_t limit = 0;  // of the orders
+  std::uint64_t limit =
+      0;  // of the orders with each kind of fault; a long one counts several times
   Reduction reduction = Reduction::kPartialOrder;
   // Optional. It lets other trials precede the orders with a clock offset or a lost disk.
   std::function<void()> before_rare_faults = {};

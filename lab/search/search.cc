@@ -135,7 +135,7 @@ class LevelSearch {
                               [](const TrialStep& step) { return !step.risk() && step.stop == 0; }))
         generator.learn(trial, result);
       record(trial, result, executor);
-      return continues() ? std::optional(std::move(result)) : std::nullopt;
+      return result;
     };
     const OrderOptions options{.limit = kOrdersPerTrial * total, .before_rare_faults = [&] {
                                  run_random(generator, TrialGenerator::first_with_rare_fault(total),

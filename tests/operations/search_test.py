@@ -84,7 +84,7 @@ def the_answer_states_the_completed_bound():
     orders = [report["cp_local"]["search"]["orders"] for report in reports]
     assert_equal([one["completed"] for one in orders], ["none", "no_fault"] + 2 * ["one_fault"])
     assert_equal(orders[2], orders[3])
-    for report, phrase in zip(reports, ["only 10 orders", "did not complete those with one fault",
+    for report, phrase in zip(reports, ["did not complete those without a fault", "did not complete those with one fault",
                                         f"all {orders[2]['run']} orders of two operations"]):
         assert phrase in report["decision"]["text"], report["decision"]
 
@@ -155,6 +155,20 @@ def the_commands_use_a_stronger_level_that_costs_nothing():
     assert_equal(advised(WRITE), ("cp_local", "cp", "capstan serve --mode=cp"))
     assert_equal(advised(WRITE + 'query("read", 1, function() db.call("GET", "k/1") end)'),
                  ("cp_local", "cp_local", "capstan serve --mode=cp --consistency=local"))
+
+
+@case
+def a_long_operation_does_not_make_the_enumeration_endless():
+    text = 'operation("a", 1, function() for _ = 1, 200 do db.call("INCR", "n") end end)' + HOLDS
+    orders = run_script(text, "--accept=disk-loss", trials=5).json["ap"]["search"]["orders"]
+    assert orders["completed"] == "none" and 0 < orders["run"] < 50, orders
+
+
+@case
+def the_lost_writes_of_cp_are_explained():
+    text = 'operation("a", 1, function() db.call("SET", "n", (db.call("GET", "n") or 0) + 1) end)'
+    assert "lost updates of the" in " ".join(run_script(text, levels="cp", trials=0).text.split())
+    assert "lost updates of the" not in " ".join(run_script(WRITE, levels="cp").text.split())
 
 
 @case
