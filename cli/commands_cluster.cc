@@ -234,7 +234,8 @@ std::string describe_faults(const std::string& name, const std::vector<net::LabF
   if (faults.empty()) return name + "  has no faults\n";
   std::string out;
   for (const net::LabFault& fault : faults) {
-    out += name + "  " + fault_text(fault) + ", " + duration_text(fault.remaining) + " left\n";
+    out += name + "  " + fault_text(fault);
+    out += fault.is_permanent() ? "\n" : ", " + duration_text(fault.remaining) + " left\n";
   }
   return out;
 }

@@ -113,8 +113,15 @@ void Members::announce_rebuild() {
   changed(true);
 }
 
+// Cluster version 1 does not record whether a removal was forced.
+bool Members::was_released() const {
+  return was_leaving_ && standing() == Standing::kRemoved && !group_.find(config_.self)->forced &&
+         config_.cluster_version() >= ClusterVersion::k2;
+}
+
 void Members::changed(bool tell_all) {
   ++version_;
+  if (standing() != Standing::kRemoved) was_leaving_ = standing() == Standing::kLeaving;
   probe_until_ = ticks_ + kProbeForTicks;
   if (tell_all) {
     for (const GroupMember& each : group_.all()) {
@@ -453,11 +460,13 @@ std::optional<Refusal> Members::refusal(bool writes) const {
             ". Not applied. Use another member. If a member is permanently lost, remove it."};
   }
   if (now == Standing::kRemoved) {
+    const char* advice =
+        was_released() ? "" : "Keep its data directory, which may hold writes that no member has. ";
     return Refusal{Reason::kRemoved,
-                   "refused: " + config_.name +
-                       " was removed from the cluster and stops. Keep its data directory, which "
-                       "may hold writes that no member has. To rejoin, start it on a new data "
-                       "directory with --listen, and list only the other members in --join."};
+                   "refused: " + config_.name + " was removed from the cluster and stops. " +
+                       advice +
+                       "To rejoin, start it on a new data directory with --listen, and list only "
+                       "the other members in --join."};
   }
   if (now == Standing::kLeaving && writes && somebody_stays(config_.self)) {
     return Refusal{Reason::kShuttingDown, "refused: " + config_.name +

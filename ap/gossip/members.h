@@ -108,6 +108,8 @@ class Members {
 
   // Default group: this node is leaving and can no longer be reinstated, even after a crash.
   bool must_leave() const { return must_leave_; }
+  // This node was removed at the end of a handover, so a member has stored all its writes.
+  bool was_released() const;
   // Keyspace: stops writes here. The state becomes removed once a member has stored this replica.
   void leave();
 
@@ -154,6 +156,7 @@ class Members {
   std::optional<std::vector<MemberId>> in_log_;  // nullopt: the log is not open yet
   bool log_formed_ = false;
   bool must_leave_ = false;
+  bool was_leaving_ = false;  // in this process, and not reinstated since
   std::uint64_t probe_until_ = 0;  // tick
   std::vector<std::pair<Reply, Answer>> answers_;
   std::vector<std::pair<MemberId, Body>> out_;

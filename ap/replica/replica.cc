@@ -210,11 +210,14 @@ std::optional<std::uint64_t> Replica::keys_lacked_by(MemberId peer) const {
 
 ReplicaProgress Replica::progress() const {
   VersionVector announced = vector();
+  bool is_relayed = false;
   for (const auto& [id, peer] : peers_.all()) {
-    if (peer.reachable) announced.join(peer.claim.vector);
+    if (!peer.reachable) continue;
+    announced.join(peer.claim.vector);
+    is_relayed = is_relayed || (!vector().covers(peer.claim.vector) && !zones_.may_pull_from(id));
   }
   const VersionVector none;
-  return {none.lacks(vector()) + stage_.staged_writes(), none.lacks(announced)};
+  return {none.lacks(vector()) + stage_.staged_writes(), none.lacks(announced), is_relayed};
 }
 
 bool Replica::is_sending() const {

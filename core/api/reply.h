@@ -253,6 +253,7 @@ struct CatchUpStatus {
   std::uint64_t bytes_per_second = 0;  // that this node receives in all groups
   Micros remaining = 0;                // 0: unknown, or it does not catch up
   bool exceeds_link = false;           // the writes arrive faster than the link carries them
+  bool awaits_gateway = false;         // of its zone, which has to fetch the writes first
 };
 // See node/lifecycle/lifecycle.h.
 struct LifecycleStatus {

@@ -105,6 +105,7 @@ class TransferTimer {
 // AP mode, and a log entry in CP mode. Data that has arrived counts before it becomes visible.
 struct ReplicaProgress {
   std::uint64_t received = 0, announced = 0;
+  bool is_relayed = false;  // AP: the gateway of its zone must fetch some of the missing writes
 };
 
 }  // namespace capstan

@@ -324,6 +324,7 @@ void fields(auto& io, Is<CatchUpStatus> auto& s) {
   io.field("bytes_per_second", s.bytes_per_second);
   io.optional("remaining_micros", s.remaining);
   io.field("exceeds_link", s.exceeds_link);
+  io.optional("awaits_gateway", s.awaits_gateway);
 }
 void fields(auto& io, Is<StatusResult> auto& s) {
   io.field("name", s.name);

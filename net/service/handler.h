@@ -58,6 +58,9 @@ struct LabFault {
   std::int64_t loss_percent = 0;
   std::int64_t above_bytes = 0;
   std::int64_t bits_per_second = 0;
+
+  // The lab gives its permanent link settings a duration of many days.
+  bool is_permanent() const { return remaining > 86'400 * kSecond; }
 };
 struct LabReply {
   Outcome outcome = Outcome::kOk;  // kFailed with kNotLab or kInvalid, else kOk

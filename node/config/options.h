@@ -43,6 +43,8 @@ struct Option {
   std::string_view commands = {};
   bool etcd = false;          // etcd has it under the same name, so ETCD_X speaks as well
   bool any_case = false;      // takes keywords that `value` does not list
+  // Of a duration: what its command accepts, for the error about a negative or huge value.
+  std::string_view range = "a duration from 0 to 100000000d";
 };
 
 // The options that serve and the client commands share with the configuration file.

@@ -92,8 +92,7 @@ Checked<std::int64_t> numeric_setting(const Option& option, const Setting& setti
   const std::int64_t unit = unit_micros(option.unit);
   NumericValue duration = duration_value(text, unit);
   if (duration && option.kind == kNumber) *duration /= unit;  // counts whole units
-  return checked(duration, "a duration such as 250ms, 1m30s or 1d",
-                 "a duration from 0 to 100000000d");
+  return checked(duration, "a duration such as 250ms, 1m30s or 1d", option.range);
 }
 
 bool is_list(const Option& option) { return option.value.ends_with(",..."); }

@@ -28,10 +28,13 @@ bool is_established(const PeerGreeting& peer) {
   return theirs ? theirs->members > 0 : peer.formed;
 }
 
-std::string removal_text(const std::string& name) {
-  return name + std::string(kRefusalOfRemoved) +
-         " and stops. Its data directory is unchanged, and may hold AP writes that no member has. "
-         "To merge them into the cluster, run capstan import-writes on that directory. "
+std::string removal_text(const std::string& name, bool advises_import) {
+  const char* directory =
+      advises_import
+          ? "Its data directory is unchanged, and may hold AP writes that no member has. "
+            "To merge them into the cluster, run capstan import-writes on that directory. "
+          : "";
+  return name + std::string(kRefusalOfRemoved) + " and stops. " + directory +
          "To rejoin, add it again and start it with a new data directory.";
 }
 
@@ -213,7 +216,8 @@ PeerVerdict Lifecycle::admit(const PeerGreeting& peer, const LiveLink* link, Mic
   if (options_.mode == Mode::kCp) {
     if (std::optional<std::string> why = separate_cluster(peer)) return refuse(*std::move(why));
     if (std::ranges::count(members_.removed, peer.member) > 0) {
-      return refuse(removal_text(peer.name), PeerRefusal::Cause::kRemoved);
+      // Only the removed node knows whether it has handed over its writes.
+      return refuse(removal_text(peer.name, false), PeerRefusal::Cause::kRemoved);
     }
   }
   // This node may have been away while the peer was added.
@@ -713,7 +717,7 @@ Lifecycle::Assessment Lifecycle::assess_node(const NodeFacts& facts) const {
   const std::string& name = options_.name;
   if (!record_.conflict.empty()) return {kConflict, record_.conflict};
   if (!facts.conflict.empty()) return {kConflict, facts.conflict};
-  if (removed_at_) return {kRemoved, removal_text(name)};
+  if (removed_at_) return {kRemoved, removal_text(name, !facts.handed_over)};
   if (stopping_) return {kStopping, name + " is shutting down"};
   if (const std::optional<std::string> why = rejections_.duplicate()) {
     return {kDuplicate, name + " serves no clients, because " + *why + "."};

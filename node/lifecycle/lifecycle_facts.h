@@ -61,6 +61,7 @@ struct NodeFacts {
   bool keyspace_opening = false;      // the problem is only that its store is not open yet
   std::string level_problem = {};     // why the cluster's default level keeps the node unready
   bool witness = false;
+  bool handed_over = false;  // the members have all its AP writes, or it never had any
 };
 
 // One AP store.

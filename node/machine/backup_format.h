@@ -33,6 +33,13 @@ inline bool has_own_ap_store(const KeyspaceRule& rule) {
   return rule.leaving || (rule.mode == Mode::kAp && !rule.within && !rule.is_founding());
 }
 
+// Whether the keyspace is leaving an AP store that stays open, and may already have left it. The
+// deletes that clear the store after the cutover can arrive before the cutover's Raft entry. A
+// restore would then cancel the switch and find no rows.
+inline bool may_be_cleared(const KeyspaceRule& rule) {
+  return rule.fenced && !has_own_ap_store(rule);
+}
+
 struct BackupStore {
   GroupId id;
   std::string prefix = {};  // of an AP keyspace

@@ -10,6 +10,7 @@
 #include "ap/engine/engine.h"
 #include "core/util/trace.h"
 #include "cp/engine/engine.h"
+#include "engine/catalog.h"
 #include "node/machine/backup_format.h"
 #include "node/machine/group_table.h"
 #include "node/machine/mutants.h"
@@ -258,6 +259,9 @@ class BackupService::Stream final : public BackupStream {
       }
       snapshot.manifest.warnings.push_back("A member that was excluded from the mode switch of " +
                                            keyspace + " may hold additional writes.");
+    }
+    if (may_be_cleared(rule) && !mutants::backup_ignores_fence) {
+      return not_ready("has not seen the switch of " + called(rule) + " complete");
     }
     if (!has_own_ap_store(rule)) return {};
     if (const ReplicationGroup* group = service_.groups_.find(ap_group(rule.ap_epoch()))) {

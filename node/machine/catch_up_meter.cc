@@ -11,12 +11,14 @@ namespace {
 
 constexpr std::size_t kLagSamples = 3, kRateSamples = 11;
 
-std::uint64_t per_second(std::uint64_t before, std::uint64_t after, Micros time) {
-  return (after - std::min(before, after)) * kSecond / static_cast<std::uint64_t>(time);
+std::uint64_t growth(std::uint64_t before, std::uint64_t after) {
+  return after - std::min(before, after);
 }
 
-std::string megabits_text(std::uint64_t bytes_per_second) {
-  const std::uint64_t tenths = (8 * bytes_per_second + 50'000) / 100'000;
+std::string bit_rate_text(std::uint64_t bytes_per_second) {
+  const std::uint64_t bits = 8 * bytes_per_second;
+  if (bits < 100'000) return std::to_string((bits + 999) / 1000) + " kbit/s";
+  const std::uint64_t tenths = (bits + 50'000) / 100'000;
   return std::to_string(tenths / 10) + '.' + std::to_string(tenths % 10) + " Mbit/s";
 }
 
@@ -40,23 +42,28 @@ void CatchUpMeter::sample(Micros now, ReplicaProgress progress, InboundTraffic t
 std::optional<CatchUpStatus> CatchUpMeter::status() const {
   if (samples_.size() < kLagSamples) return std::nullopt;
   const Sample &first = samples_.front(), &last = samples_.back();
-  const Micros time = last.at - first.at;
+  const auto time = static_cast<std::uint64_t>(last.at - first.at);
+  // The decisions use these counts, because the rates of large values round down to 0.
+  const std::uint64_t received = growth(first.progress.received, last.progress.received);
+  const std::uint64_t written = growth(first.progress.announced, last.progress.announced);
   CatchUpStatus out;
   out.behind = last.progress.announced - last.progress.received;
-  out.received_per_second = per_second(first.progress.received, last.progress.received, time);
-  out.written_per_second = per_second(first.progress.announced, last.progress.announced, time);
-  out.bytes_per_second = per_second(first.traffic.bytes, last.traffic.bytes, time);
-  if (out.received_per_second > out.written_per_second) {
-    out.remaining = static_cast<Micros>(out.behind * kSecond /
-                                        (out.received_per_second - out.written_per_second));
+  out.received_per_second = received * kSecond / time;
+  out.written_per_second = written * kSecond / time;
+  out.bytes_per_second = growth(first.traffic.bytes, last.traffic.bytes) * kSecond / time;
+  if (received > written) {
+    out.remaining = static_cast<Micros>(out.behind * time / (received - written));
     return out;
   }
   const auto full =
       std::ranges::count_if(samples_, [](const Sample& each) { return each.traffic.link_is_full; });
-  // A finished burst must not count, so the writes have to continue in the last second.
+  const bool is_link_full = 2 * full > std::ssize(samples_);
+  // A finished burst must not count, and a pause between two batches must not end the report. The
+  // writes therefore have to continue in the newer half of the samples.
   const bool is_written =
-      last.progress.announced > samples_[samples_.size() - 2].progress.announced;
-  out.exceeds_link = out.received_per_second > 0 && is_written && 2 * full > std::ssize(samples_);
+      last.progress.announced > samples_[(samples_.size() - 1) / 2].progress.announced;
+  out.exceeds_link = is_link_full && received > 0 && is_written;
+  out.awaits_gateway = !is_link_full && last.progress.is_relayed;
   return out;
 }
 
@@ -66,15 +73,20 @@ std::string catch_up_text(const std::string& name, const CatchUpStatus& status) 
                                   : (status.behind == 1 ? " write" : " writes");
   std::string text = name + " is " + std::to_string(status.behind) + unit + " behind";
   if (!status.keyspace.empty()) text += " in the keyspace " + quote_json(status.keyspace);
-  const std::string traffic = megabits_text(status.bytes_per_second);
-  if (status.received_per_second == 0) return text + ". It receives " + traffic + ".";
-  text += ". It receives " + std::to_string(status.received_per_second) + " per second (" + traffic;
+  if (status.awaits_gateway) return text + ". It waits for the gateway of its zone to fetch them.";
+  const std::string traffic = bit_rate_text(status.bytes_per_second);
+  const bool has_rate = status.received_per_second > 0;
+  text += ". It receives ";
+  text += has_rate ? std::to_string(status.received_per_second) + " per second (" + traffic + ")"
+                   : traffic;
   if (status.remaining > 0) {
     const Micros seconds = (status.remaining + kSecond - 1) / kSecond;
-    return text + "), and will have caught up in about " + std::to_string(seconds) + " s.";
+    return text + ", and will have caught up in about " + std::to_string(seconds) + " s.";
   }
-  text += "), but " + std::to_string(status.written_per_second) + " per second are written.";
-  return status.exceeds_link ? text + " The writes exceed the capacity of its link." : text;
+  if (has_rate) {
+    text += ", but " + std::to_string(status.written_per_second) + " per second are written";
+  }
+  return text + (status.exceeds_link ? ". The writes exceed the capacity of its link." : ".");
 }
 
 }  // namespace capstan::node

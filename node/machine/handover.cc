@@ -35,8 +35,8 @@ void Handover::tick(const KeyspaceGroups& keyspaces) {
   cp::Engine& log = *groups_.log();
   if (stage_ == Stage::kMember || !log.knows_keyspaces()) return;
   if (stage_ == Stage::kLeaving) {
-    const bool has_left = mutants::handover_unfinished || leave_groups(keyspaces);
-    if (!requests_.waits()) has_left ? confirm(log) : resign(log);
+    is_complete_ = mutants::handover_unfinished || leave_groups(keyspaces);
+    if (!requests_.waits()) is_complete_ ? confirm(log) : resign(log);
     return;
   }
   for (const KeyspaceRule& rule : groups_.rules().all()) {

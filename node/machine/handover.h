@@ -33,6 +33,8 @@ class Handover {
 
   // Why this node accepts no writes in AP keyspaces.
   const std::optional<Refusal>& refusal() const { return refusal_; }
+  // The node has left all its AP keyspaces in this process, and owes nothing.
+  bool is_complete() const { return is_complete_; }
 
  private:
   enum class Stage : std::uint8_t { kMember, kLeaving, kRemoved };
@@ -45,6 +47,7 @@ class Handover {
   const EngineConfig& config_;
   const GroupTable& groups_;
   Stage stage_ = Stage::kMember;
+  bool is_complete_ = false;
   std::optional<Refusal> refusal_;
   InternalRequests requests_;
 };

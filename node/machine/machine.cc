@@ -69,6 +69,9 @@ void Machine::start_lifecycle(std::unique_ptr<Store> store, PeerSender& sender) 
 void Machine::check_keyspaces(NodeFacts& facts) const {
   const std::string& name = config_.engine.name;
   facts.available = facts.available && access_->store_is_current();
+  facts.handed_over = config_.mode == Mode::kAp
+                          ? groups_.gossip()->members().was_released()
+                          : handover_.is_complete() || (knows_keyspaces() && rules().is_initial());
   if (!is_own(rules().own()) && !log()->is_witness()) {
     facts.default_available =
         config_.mode == Mode::kCp

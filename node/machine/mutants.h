@@ -15,6 +15,7 @@ CAPSTAN_NODE_MUTANT(handover_unfinished);        // a member leaves before its k
 CAPSTAN_NODE_MUTANT(backup_omits_keyspace);      // a backup lacks the stores of AP keyspaces
 CAPSTAN_NODE_MUTANT(backup_omits_warnings);      // a backup of a lagging member has no warning
 CAPSTAN_NODE_MUTANT(backup_ignores_merge);       // a backup times out while a sync is being merged
+CAPSTAN_NODE_MUTANT(backup_ignores_fence);       // it copies a store that a cutover has cleared
 CAPSTAN_NODE_MUTANT(leaving_leader_stays);       // a leader keeps its office during its handover
 CAPSTAN_NODE_MUTANT(log_founder_removed);        // the only voter of a new keyspace log is removed
 CAPSTAN_NODE_MUTANT(unfilled_part_reported);     // a replica that is being rebuilt confirms a fence

@@ -98,10 +98,9 @@ void Monitor::complete_status(StatusResult& status, Epoch keyspace) const {
     if (!link.mismatch.empty()) status.errors.push_back(link.mismatch);
   }
   for (const net::LabFault& fault : node_.faults.active()) {
-    status.errors.push_back("lab: " + node_.config.name + ' ' + fault_text(fault) +
-                            (fault.remaining > 86'400 * kSecond
-                                 ? ""
-                                 : " for " + seconds_text(fault.remaining) + " more"));
+    status.errors.push_back(
+        "lab: " + node_.config.name + ' ' + fault_text(fault) +
+        (fault.is_permanent() ? "" : " for " + seconds_text(fault.remaining) + " more"));
   }
   if (!keyspace) {
     std::ranges::move(health_.problems(node_.machine, node_.stores.statuses()),

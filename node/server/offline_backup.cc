@@ -15,6 +15,7 @@
 #include "cp/engine/records.h"
 #include "cp/state/state_machine.h"
 #include "datatypes/element.h"
+#include "engine/catalog.h"
 #include "net/script/interpreter.h"
 #include "node/config/exit_codes.h"
 #include "node/lifecycle/lifecycle_formats.h"
@@ -268,6 +269,10 @@ Status OfflineBackup::add_keyspaces() {
       const KeyspaceRule ended{
           .prefix = rule.prefix, .mode = Mode::kAp, .epoch = rule.proof.from, .handed_over = true};
       if (Status added = add_ap_store(ended); !added) return added;
+    }
+    if (may_be_cleared(rule)) {
+      warn(kRaftGroup, "ends during the switch of " + called(rule) +
+                           ". Its keys may be missing if the other members completed the switch.");
     }
     if (!has_own_ap_store(rule)) continue;
     if (Status added = add_ap_store(rule); !added) return added;

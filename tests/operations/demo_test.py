@@ -40,6 +40,7 @@ def nodes_and_round_trip_outlast_a_heal():
             assert_equal(delays(), [40] * 24)
             shown = run("lab heal\nlab show\nversion", "capstan 0.")
             assert_equal(len(re.findall(r"limits its link to n\d to 2 Mbit/s", shown)), 24)
+            assert " left" not in shown, shown
             wait_until(lambda: delays() == [40] * 24, "the delays of all links")
             # A CP write needs at least one round trip.
             assert wait_until(lambda: seconds_of_a_write(ports[0]), "a write") >= 0.08
@@ -53,6 +54,16 @@ def a_value_out_of_range_is_refused(flag):
     done = subprocess.run([options.program, "demo", flag], stdin=subprocess.DEVNULL,
                           capture_output=True, text=True, timeout=DEADLINE)
     assert done.returncode == 2 and flag.split("=")[0] in done.stderr, done
+
+
+@case(["demo", "compare", "bench"])
+def both_ends_of_the_rtt_range_give_the_same_range(command):
+    def accepted(value):
+        done = subprocess.run([options.program, command, f"--rtt={value}"], capture_output=True,
+                              stdin=subprocess.DEVNULL, text=True, timeout=DEADLINE)
+        assert done.returncode == 2, done
+        return done.stderr.split("; expected ")[1]
+    assert_equal(accepted("-1ms"), accepted("501ms"))
 
 
 main()

@@ -4,8 +4,8 @@ import json
 import time
 from concurrent.futures import ThreadPoolExecutor
 
-from cluster import (AP_IN_AP, AP_IN_CP, DEFAULT_AP, Cluster, assert_equal, cluster_case,
-                     eventually_equal, main, wait_until)
+from cluster import (AP_IN_AP, AP_IN_CP, DEFAULT_AP, DEFAULT_CP, Cluster, assert_equal,
+                     cluster_case, eventually_equal, main, wait_until)
 
 AP_PLACEMENTS = [DEFAULT_AP, AP_IN_CP, AP_IN_AP]
 
@@ -181,6 +181,17 @@ def removal_waits_for_an_explicit_timeout(cluster, placement):
         time.sleep(3)  # the partition outlasts the default wait
         cluster.heal()
         assert "lost" not in removal.result().stdout
+    eventually_equal(lambda: n1.redis("GET", placement.prefix + "k"), "v")
+
+
+@cluster_case([DEFAULT_CP, *AP_PLACEMENTS],
+              sample=lambda placement: placement in (DEFAULT_AP, AP_IN_CP))
+def a_complete_handover_leaves_nothing_to_import(cluster, placement):
+    n1, _, n3 = cluster.nodes
+    n3.redis("SET", placement.prefix + "k", "v")
+    cluster.remove(n3)
+    assert_equal(n3.wait_exit(), 0)
+    assert "was removed from the cluster" in n3.log() and "may hold" not in n3.log(), n3.log()
     eventually_equal(lambda: n1.redis("GET", placement.prefix + "k"), "v")
 
 

@@ -107,6 +107,15 @@ TEST_CASE("cluster mutants: the conflict log outlives its store") {
                          [] { return backup_has_conflicts(Mode::kCp); });
 }
 
+TEST_CASE("cluster mutants: a switch compares its rows after all earlier batches") {
+  check_scenario_catches(node::mutants::carry_before_claim, earlier_batch_commits_late);
+}
+
+TEST_CASE("cluster mutants: a backup has the keys of a keyspace that is being created") {
+  check_scenario_catches(node::mutants::backup_ignores_fence,
+                         [] { return backup_misses_cutover("k/", 4 * kSecond); });
+}
+
 TEST_CASE("cluster mutants: a recovery keeps its writes, or reports their loss") {
   check_scenario_catches(ap::mutants::peer_register_dropped, peer_loses_replacing_write);
   check_scenario_catches(node::mutants::corruption_loss_unnoticed, all_backends_are_corrupted);

@@ -25,8 +25,11 @@ void DiskReplacer::finish() {
   if (!cluster_.options.replace) return;
   finishing_ = true;
   while (!done() && !cluster_.world.failed()) {
-    const Micros patience = kReplacerPatience + cluster_.copy_time();
-    if (cluster_.within(patience, [this, at = node_] { return node_ != at; })) continue;
+    const auto has_advanced = [this, at = node_] { return node_ != at; };
+    rebuild_time_ = 0;
+    if (cluster_.within(kReplacerPatience + cluster_.copy_time(), has_advanced)) continue;
+    // A rebuild that began during this wait is a second transfer, of the data at its start.
+    if (rebuild_time_ > 0 && cluster_.within(rebuild_time_, has_advanced)) continue;
     const SimNode& node = cluster_.node(node_);
     std::string what = step_ == Step::kStopping ? " does not stop" : " does not become ready";
     if (node.running()) {
@@ -120,6 +123,7 @@ void DiskReplacer::stopped() {
   if ((!has_ap_writes || !peers_.empty()) && cluster_.faults->model().may_damage(node_, true)) {
     cluster_.faults->replace_disk(node_);
     step_ = Step::kAwaitingReadiness;
+    rebuild_time_ = cluster_.copy_time();
   } else {
     cluster_.counters.add("disk kept after a disturbed stop");
     step_ = Step::kChoosing;

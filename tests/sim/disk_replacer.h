@@ -39,6 +39,7 @@ class DiskReplacer {
   MemberId member_;
   std::uint64_t life_ = 0;  // of the process that is being stopped
   Micros stopping_since_ = 0;
+  Micros rebuild_time_ = 0;             // that a slow link adds to the latest replacement
   std::map<int, std::uint64_t> peers_;  // reachable throughout the stop, with their connections
   bool finishing_ = false;
 };

@@ -3,11 +3,14 @@
 
 #include <doctest/doctest.h>
 
+#include <algorithm>
 #include <cstddef>
 #include <memory>
 #include <optional>
+#include <ranges>
 #include <set>
 #include <string>
+#include <utility>
 #include <variant>
 #include <vector>
 
@@ -17,6 +20,7 @@
 #include "cp/engine/engine.h"
 #include "node/machine/machine.h"
 #include "tests/sim/quiet_cluster.h"
+#include "tests/support/memory_node.h"
 
 namespace capstan::sim {
 
@@ -719,6 +723,105 @@ inline std::string old_copy_is_detected() {
   const std::optional<Reply> reply =
       world.cluster.ask(victim, PutRequest{.key = "k/a", .value = "v"}, kSecond);
   return reply && reply->outcome == Outcome::kFailed ? "" : "the outdated store accepts a write";
+}
+
+// A keyspace leaves an AP store that stays open. One member misses the cutover, but receives the
+// deletes that clear the store. It is asked for a backup, and its Raft log resumes after `lag`.
+// Returns the refusal of the backup, if there is one.
+inline std::string backup_misses_cutover(const std::string& prefix, Micros lag) {
+  using enum KeyspaceRequest::Action;
+  QuietCluster world(Mode::kAp);
+  REQUIRE(world.insist(0, QuietCluster::change(kCreate, "other/", Mode::kCp)));
+  REQUIRE(world.reaches_mode(0, "other/", Mode::kCp));
+  REQUIRE(world.insist(0, PutRequest{.key = "k/a", .value = "v"}));
+  world.cluster.wait(2 * kSecond);
+  const int leader = world.leader(), victim = (leader + 1) % 3;
+  REQUIRE(leader >= 0);
+  SimNode& node = world.cluster.node(victim);
+  world.cluster.net->drop = [&](int, int to, const node::PeerMessage& message) {
+    const KeyspaceRule* rule = world.cluster.node(leader).machine()->rules().find(prefix);
+    const auto is_confirmed = [&](const CopyReport& copy) {
+      return copy.member == node.id() && !copy.digest.empty();
+    };
+    return to == victim && std::holds_alternative<cp::Message>(message) && rule != nullptr &&
+           (rule->mode == Mode::kCp || std::ranges::any_of(rule->copies, is_confirmed));
+  };
+  const auto action = prefix.empty() ? kSwitch : kCreate;
+  REQUIRE(world.insist(leader, QuietCluster::change(action, prefix, Mode::kCp)));
+  REQUIRE(world.cluster.within(QuietCluster::kPatience, [&] {
+    return !node.machine()->ap_engine()->find_row("k/a", [](const auto&) {});
+  }));
+  REQUIRE(node.machine()->rules().of("k/a").fenced);
+
+  bool ready = false;
+  std::unique_ptr<BackupStream> stream;
+  node.post(
+      [&](node::Machine& machine) { stream = machine.backup(kRootUser, [&] { ready = true; }); });
+  world.cluster.wait(lag);
+  world.cluster.net->drop = nullptr;
+  REQUIRE(world.cluster.within(QuietCluster::kPatience, [&] { return ready; }));
+  std::string file;
+  for (bool last = false; !last;) {
+    const auto piece = stream->next().value();
+    if (!piece) return piece.error().detail;
+    file += piece->bytes;
+    last = piece->last;
+  }
+  test::MemoryNode restored(Mode::kAp, 1'000'000);
+  REQUIRE(restored.restore(file));
+  restored.start();
+  REQUIRE(restored.settle());
+  const Reply reply = restored.ask(RangeRequest{.range = {"k/a", ""}});
+  return std::get<RangeResult>(reply.body).kvs.empty() ? "the backup lacks the key" : "";
+}
+
+// Two batches of an earlier leader of a switch reach the Raft log. The first has the current value
+// of a key and is applied when the leader begins its copy. The second has another value.
+inline std::string earlier_batch_commits_late() {
+  using enum KeyspaceRequest::Action;
+  QuietCluster world(Mode::kCp);
+  REQUIRE(world.insist(0, QuietCluster::change(kCreate, "k/", Mode::kAp)));
+  REQUIRE(world.reaches_mode(0, "k/", Mode::kAp));
+  REQUIRE(world.insist(0, PutRequest{.key = "k/a", .value = "v"}));
+  world.cluster.wait(3 * kSecond);
+  const int leader = world.leader();
+  REQUIRE(leader >= 0);
+  SimNode& node = world.cluster.node(leader);
+  const Epoch attempt = next(world.log(leader)->keyspaces().last_epoch());
+  const auto append_batch = [&](std::uint64_t number, const std::string& value) {
+    const KeyspaceStep step{.kind = KeyspaceStep::Kind::kCarry,
+                            .prefix = "k/",
+                            .about = attempt,
+                            .batch = number,
+                            .rows = {{"k/a", value}}};
+    node.post([step](node::Machine& machine) {
+      machine.groups().log()->submit(node::internal_request(step), [](const Reply&) {});
+    });
+    world.cluster.wait(20 * kMillisecond);
+  };
+
+  const Index before = world.log(leader)->raft().log().last_index();
+  node.submit(request_of(QuietCluster::change(kSwitch, "k/", Mode::kCp)), [](const Reply&) {});
+  REQUIRE(world.cluster.within(
+      kSecond, [&] { return world.log(leader)->raft().log().last_index() > before; }, 10));
+  std::vector<std::pair<int, node::PeerMessage>> replies;
+  world.cluster.net->drop = [&](int from, int to, const node::PeerMessage& message) {
+    if (to != leader || !std::holds_alternative<cp::Message>(message)) return false;
+    replies.emplace_back(from, message);
+    return true;
+  };
+  append_batch(0, "v");
+  const auto first_replies = replies;
+  append_batch(1, "outdated");
+  // The newest reply commits the switch and the first batch together.
+  for (const auto& [from, message] : first_replies | std::views::reverse) {
+    node.deliver(from, message);
+  }
+  world.cluster.wait(10 * kMillisecond);
+  REQUIRE(world.log(leader)->keyspaces().row("k/a") == "v");
+  world.cluster.net->drop = nullptr;
+  REQUIRE(world.reaches_mode(leader, "k/", Mode::kCp));
+  return world.log(leader)->keyspaces().row("k/a") == "v" ? "" : "the outdated value remains";
 }
 
 }  // namespace capstan::sim

@@ -137,5 +137,17 @@ TEST_CASE("keyspaces: an old copy refuses AP writes as soon as it is detected") 
   CHECK(old_copy_is_detected() == "");
 }
 
+TEST_CASE("keyspaces: a switch corrects the late batch of an earlier leader") {
+  CHECK(earlier_batch_commits_late() == "");
+}
+
+TEST_CASE("keyspaces: a backup waits for a cutover that has already cleared the AP store") {
+  for (const std::string prefix : {"k/", ""}) {
+    CAPTURE(prefix);
+    CHECK(backup_misses_cutover(prefix, 4 * kSecond) == "");
+    CHECK(backup_misses_cutover(prefix, 12 * kSecond).contains("has not seen the switch of"));
+  }
+}
+
 }  // namespace
 }  // namespace capstan::sim

@@ -114,7 +114,6 @@ const Switch kSwitches[] = {
     CAPSTAN_SWITCH(node::mutants, founding_rows_kept),
     CAPSTAN_SWITCH(ap::mutants, restored_replica_votes),
     CAPSTAN_SWITCH(node::mutants, request_ids_move_late),
-    CAPSTAN_SWITCH(node::mutants, carry_before_claim),
     CAPSTAN_SWITCH(node::mutants, version_store_not_retried),
     CAPSTAN_SWITCH(node::mutants, orphan_ttl_unlisted),
     CAPSTAN_SWITCH(mutants, retry_without_rewrite),

@@ -192,10 +192,11 @@ inline std::string source_of_backlog_fails() {
   return is_ready ? "" : "it waits for an unreachable peer";
 }
 
-// The disk of the returning node is slow, so it always trails the latest report of a peer.
+// The disk of the returning node is slow, so it trails the latest report of a peer. It stays that
+// far behind for more than five seconds, although its requests for reports back off.
 inline std::string node_returns_under_load() {
   Options options;
-  options.sync_min = options.sync_max = 150 * kMillisecond;
+  options.sync_min = options.sync_max = 400 * kMillisecond;
   ReadinessCluster world(Mode::kAp, 3, options);
   for (const int node : {0, 1}) world.cluster.node(node).speed_up_disk();
   world.cluster.node(2).crash(false);

@@ -154,6 +154,49 @@ TEST_CASE("slow link: a node reports writes that exceed its link, and no others"
   }
 }
 
+TEST_CASE("slow link: the report of excess writes is steady with batches and large values") {
+  struct Load {
+    std::size_t value_bytes;
+    int batch;
+    Micros interval;
+  };
+  for (const Load load : {Load{1000, 600, 2 * kSecond}, Load{300'000, 1, kSecond / 2}}) {
+    CAPTURE(load.value_bytes);
+    TwoSites sites({.value_bytes = load.value_bytes});
+    const auto reports_excess = [&] {
+      return std::ranges::any_of(sites.machine(1).describe().catch_up,
+                                 &CatchUpStatus::exceeds_link);
+    };
+    for (Micros at = 0; at < 24 * kSecond; at += kSecond / 2) {
+      for (int i = 0; i < load.batch && at % load.interval == 0; ++i) sites.write();
+      sites.cluster().wait(kSecond / 2);
+      if (at >= 8 * kSecond) CHECK(reports_excess());
+    }
+    sites.cluster().wait(6 * kSecond);
+    CHECK(!sites.machine(1).describe().catch_up.empty());
+    CHECK(!reports_excess());
+  }
+}
+
+TEST_CASE("zones: the neighbours of a gateway report that they wait for it") {
+  TwoSites sites({.nodes = 6, .zones = true});
+  sites.partition();
+  sites.write_backlog();
+  sites.heal();
+  sites.cluster().wait(8 * kSecond);
+  int waiting = 0;
+  for (const int far : {1, 3, 5}) {
+    const StatusResult status = sites.machine(far).describe();
+    REQUIRE(status.catch_up.size() == 1);
+    const CatchUpStatus& lag = status.catch_up.front();
+    const std::string text = node::catch_up_text(status.name, lag);
+    CAPTURE(text);
+    CHECK(text.contains(lag.awaits_gateway ? "waits for the gateway" : "will have caught up"));
+    waiting += lag.awaits_gateway ? 1 : 0;
+  }
+  CHECK(waiting == 2);
+}
+
 TEST_CASE("zones: a write crosses once, and three times without zones") {
   CHECK(writes_cross_once() == "");
   CHECK(steady_crossings({.nodes = 6, .bytes_per_second = 1'250'000}) > 3);
