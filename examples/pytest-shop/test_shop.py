@@ -32,7 +32,9 @@ def test_all_likes_are_counted_eventually() -> None:
 
 def test_a_user_name_has_one_owner() -> None:
     def register(server: redis.Redis[str], user: int) -> bool:
-        return not server.exists("name/admin") and bool(server.set("name/admin", user, nx=True))
+        if server.sismember("banned", "admin") or server.exists("name/admin"):
+            return False
+        return bool(server.set("name/admin", user, nx=True))
 
     with ThreadPoolExecutor() as pool:
         claims = [pool.submit(register, server, user) for user, server in enumerate(web_servers())]

@@ -108,6 +108,7 @@ class ClientProxy::Relay {
   void parse_commands() {
     constexpr std::size_t kCommandBytesMax = 64 << 20;
     using Found = net::RespRequest::Found;
+    const Micros now = net::Loop::clock().monotonic;
     ByteView rest = input_;
     for (net::RespRequest request; is_redis_;) {
       const Found found = request.read(rest, kCommandBytesMax, kCommandBytesMax);
@@ -115,6 +116,7 @@ class ClientProxy::Relay {
       is_redis_ = found == Found::kRequest;
       if (is_redis_ && !request.args().empty()) {
         RedisCommand command = RedisCommand::of(request.args(), rest.substr(0, request.size()));
+        command.received = now;
         is_redis_ = command.effect != RedisCommand::Effect::kSubscribes;
         if (is_redis_) commands_.push_back(std::move(command));
       }
@@ -177,6 +179,7 @@ class ClientProxy::Relay {
     all.push_back({.connection = id_,
                    .node = node_,
                    .message = message_,
+                   .received = command.received,
                    .start = now,
                    .request = command.text,
                    .keys = command.keys,

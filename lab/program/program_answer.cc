@@ -215,7 +215,7 @@ const TestFigures* failed_test(const TrialFigures& figures) {
   for (const TestFigures& one : figures.tests) {
     if (one.result != figures.result || one.is_left_out || one.result == TrialResult::kPassed)
       continue;
-    if (one.cause) return &one;
+    if (one.cause && one.test.outcome == TestCase::Outcome::kFailed) return &one;
     if (found == nullptr) found = &one;
   }
   return found;

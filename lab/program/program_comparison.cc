@@ -93,6 +93,8 @@ class LevelSearch {
         if (last == TrialResult::kTimedOut) return;
         if (is_suite ? !has_open_test(index) : last == TrialResult::kRefused) return;
       }
+      // The first two runs have measured a level that is more expensive than the answer.
+      if (condition == Condition::kHeal && comparison_.choice && !has_open_test(index)) return;
       attempt(level, {condition});
     }
     for (const Condition condition : kMovingConditions) {
@@ -107,10 +109,10 @@ class LevelSearch {
 
   // Whether the level can still be the cheapest one of a test.
   bool has_open_test(std::size_t index) const {
-    if (!comparison_.gains_over_cp(comparison_.levels[index])) return false;
     return std::ranges::any_of(test_verdicts(comparison_), [&](const TestVerdict& one) {
       return one.sends_requests && !one.left_out && one.cheapest <= index &&
-             one.levels[index].passes_in_place && !one.levels[index].failure;
+             one.levels[index].is_useful && one.levels[index].passes_in_place &&
+             !one.levels[index].failure;
     });
   }
 
@@ -239,13 +241,25 @@ bool ProgramComparison::has_moves() const {
 }
 
 std::set<std::string> ProgramComparison::raced_prefixes(const ProgramLevel& level) const {
-  std::set<std::string> raced;
+  // The race of a test that is left out, or that failed by timing, was not checked.
+  std::set<std::string> unchecked, raced;
+  for (const TrialFigures& run : level.runs) {
+    for (const TestFigures& one : run.tests) {
+      if (one.is_left_out || one.result == TrialResult::kTiming) unchecked.insert(one.test.id);
+    }
+  }
+  if (!unchecked.empty()) unchecked.emplace();  // a race of an unknown test can be theirs
+  const auto add = [&](const std::set<PrefixRace>& races) {
+    for (const PrefixRace& race : races) {
+      if (!unchecked.contains(race.test)) raced.insert(race.prefix);
+    }
+  };
   for (const ProgramLevel& any : levels) {
     for (const TrialFigures& one : any.runs) {
       // After an outage, a single client can reconnect while its last request is outstanding.
       if (one.total.outages() > 0) continue;
-      raced.insert(one.races.overlapping.begin(), one.races.overlapping.end());
-      if (&any == &level) raced.insert(one.races.merged.begin(), one.races.merged.end());
+      add(one.races.overlapping);
+      if (&any == &level) add(one.races.merged);
     }
   }
   return raced;

@@ -143,13 +143,17 @@ AnswerLayout program_layout(const ProgramComparison& comparison) {
       "A bar shows the mean latency of a request with replication lag. A run that failed may have "
       "ended early.";
   if (choice) layout.coverage = program_results(comparison);
+  std::vector<const TrialFigures*> failures;
   for (const ProgramLevel& level : levels) {
-    const TrialFigures* failed = level.counterexample();
-    if (failed == nullptr) continue;
-    // The strongest level that fails shows why the answer cannot be cheaper.
-    const bool is_open = layout.counterexamples.empty();
-    layout.counterexamples.push_back({trial_title(*failed), counterexample_html(*failed),
-                                      is_open ? failure_text(*failed, choice ? 5 : 30) : ""});
+    if (const TrialFigures* failed = level.counterexample()) failures.push_back(failed);
+  }
+  // The first one is unfolded. A wrong result at a strong level explains the most.
+  std::ranges::stable_partition(
+      failures, [](const TrialFigures* one) { return one->result != TrialResult::kRefused; });
+  for (const TrialFigures* failed : failures) {
+    layout.counterexamples.push_back(
+        {trial_title(*failed), counterexample_html(*failed),
+         failed == failures.front() ? failure_text(*failed, choice ? 5 : 30) : ""});
   }
   for (std::size_t i = levels.size(); choice && i-- > 0;) {
     const ProgramLevel& level = levels[i];

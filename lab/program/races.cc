@@ -20,25 +20,27 @@ bool have_different_connections(const Operation& a, const Operation& b, const Cl
                                                : a.node != b.node;
 }
 
-// `ops` are the requests for one key.
-bool has_overlap(std::vector<const Operation*> ops, const ClientView& view) {
+// `ops` are the requests for one key. Returns those that overlap an earlier one.
+std::vector<const Operation*> overlapping_requests(std::vector<const Operation*> ops,
+                                                   const ClientView& view) {
   std::ranges::stable_sort(ops, {}, &Operation::start);
+  std::vector<const Operation*> found;
   const Operation *longest = nullptr, *longest_write = nullptr;  // by end
   for (const Operation* op : ops) {
     const Operation* other = op->is_write() ? longest : longest_write;
     if (other != nullptr && other->end > op->start && have_different_connections(*op, *other, view))
-      return true;
+      found.push_back(op);
     if (longest == nullptr || op->end > longest->end) longest = op;
     if (op->is_write() && (longest_write == nullptr || op->end > longest_write->end))
       longest_write = op;
   }
-  return false;
+  return found;
 }
 
 }  // namespace
 
 Races find_races(const History& entries, const ClientView& view,
-                 const std::vector<Finding>& findings, const InSameTest& in_same_test) {
+                 const std::vector<Finding>& findings, const TestOf& test_of) {
   Races races;
   std::map<std::string_view, std::vector<const Operation*>> by_key;
   std::set<Micros> resets;
@@ -51,14 +53,16 @@ Races find_races(const History& entries, const ClientView& view,
     }
   }
   for (const auto& [key, ops] : by_key) {
-    if (has_overlap(ops, view)) races.overlapping.insert(shown_prefix(key));
+    for (const Operation* op : overlapping_requests(ops, view))
+      races.overlapping.insert({shown_prefix(key), test_of(*op).value_or("")});
   }
   for (const Finding& one : findings) {
     if (one.kind != Anomaly::kConcurrentWrite) continue;
     const auto reset = resets.upper_bound(one.missed->start);
-    if ((reset == resets.end() || *reset > one.at) && in_same_test(*one.request, *one.missed) &&
+    const std::optional<std::string> test = test_of(*one.request);
+    if ((reset == resets.end() || *reset > one.at) && test && test == test_of(*one.missed) &&
         have_different_connections(*one.request, *one.missed, view))
-      races.merged.insert(shown_prefix(one.key));
+      races.merged.insert({shown_prefix(one.key), *test});
   }
   return races;
 }

@@ -3,6 +3,7 @@
 #pragma once
 
 #include <functional>
+#include <optional>
 #include <set>
 #include <string>
 #include <vector>
@@ -11,18 +12,25 @@
 
 namespace capstan::lab {
 
-// Each set has printable key prefixes (lab/run/key_prefixes.h).
-struct Races {
-  std::set<std::string> written = {};
-  // Two connections had requests for a key outstanding at once, and one of them wrote it.
-  std::set<std::string> overlapping = {};
-  // AP: two connections of one test wrote a key, and neither write had seen the other.
-  std::set<std::string> merged = {};
+struct PrefixRace {
+  std::string prefix = {};  // of the key (lab/run/key_prefixes.h), printable
+  std::string test = {};    // its ID; empty if it is unknown
+  friend auto operator<=>(const PrefixRace&, const PrefixRace&) = default;
 };
 
-using InSameTest = std::function<bool(const Operation&, const Operation&)>;
+struct Races {
+  std::set<std::string> written = {};  // prefixes
+  // Two connections had requests for a key outstanding at once, and one of them wrote it.
+  std::set<PrefixRace> overlapping = {};
+  // AP: two connections of one test wrote a key, and neither write had seen the other.
+  std::set<PrefixRace> merged = {};
+};
+
+// Returns the ID of the request's test. It is empty for a program without tests, and nullopt if the
+// test is unknown.
+using TestOf = std::function<std::optional<std::string>(const Operation&)>;
 
 Races find_races(const History& entries, const ClientView& view,
-                 const std::vector<Finding>& findings, const InSameTest& in_same_test);
+                 const std::vector<Finding>& findings, const TestOf& test_of);
 
 }  // namespace capstan::lab

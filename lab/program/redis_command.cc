@@ -2,7 +2,6 @@
 
 #include <algorithm>
 #include <cctype>
-#include <span>
 
 #include "core/util/check.h"
 #include "core/util/escape.h"
@@ -11,15 +10,32 @@
 namespace capstan::lab {
 namespace {
 
+constexpr std::size_t kArgumentBytesMax = 40;
+
+// A serialized value is shown by its size, and a script on one line.
+std::string argument_text(ByteView arg, bool is_first) {
+  std::string word;
+  std::size_t used = 0;
+  for (; used < arg.size() && word.size() < kArgumentBytesMax; ++used) {
+    const auto byte = static_cast<unsigned char>(arg[used]);
+    if (std::isspace(byte) == 0) {
+      if (byte < ' ' && !is_first) return '<' + std::to_string(arg.size()) + " bytes>";
+      word += arg[used];
+    } else if (!word.ends_with(' ')) {
+      word += ' ';
+    }
+  }
+  word = escape_controls(word) + (used < arg.size() ? "..." : "");
+  return word.empty() || word.contains(' ') ? '"' + word + '"' : word;
+}
+
 std::string command_text(const net::RespArgs& args, bool hides_arguments) {
-  constexpr std::size_t kArgumentBytesMax = 40, kTextBytesMax = 70;
+  constexpr std::size_t kTextBytesMax = 70;
   std::string text = escape_controls(args[0].substr(0, kArgumentBytesMax));
   std::ranges::transform(text, text.begin(), [](unsigned char c) { return std::toupper(c); });
-  for (const ByteView arg : std::span(args).subspan(1)) {
+  for (std::size_t i = 1; i < args.size(); ++i) {
     if (hides_arguments || text.size() > kTextBytesMax) return text + " ...";
-    const std::string word = escape_controls(arg.substr(0, kArgumentBytesMax)) +
-                             (arg.size() > kArgumentBytesMax ? "..." : "");
-    text += word.empty() || word.contains(' ') ? " \"" + word + '"' : ' ' + word;
+    text += ' ' + argument_text(args[i], i == 1);
   }
   return text;
 }

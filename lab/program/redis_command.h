@@ -4,6 +4,7 @@
 #include <string>
 #include <vector>
 
+#include "core/util/time.h"
 #include "net/resp/resp_commands.h"
 
 namespace capstan::lab {
@@ -15,6 +16,7 @@ struct RedisCommand {
   static RedisCommand of(const net::RespArgs& args, ByteView encoded);
 
   std::string bytes = {};
+  Micros received = 0;
   std::string text = {};  // printable and short, with the name in capitals: "SET k v"
   std::vector<std::string> keys = {};
   std::string cursor = {};       // of a scan

@@ -102,14 +102,12 @@ class TestTable {
     return one.sends_requests && !one.uses_several_nodes ? "It used only one node at a time." : "";
   }
 
-  std::string result_at(const TestVerdict& one, std::size_t index) const {
-    const TestVerdict::AtLevel& level = one.levels[index];
+  static std::string result_at(const TestVerdict::AtLevel& level) {
     if (level.failure) return test_failure_text(*level.failure);
     if (level.timing) return "failed by timing";
     if (!level.passes_in_place) return "no result";
-    const bool gains = index == 0 || comparison_.gains_over_cp(comparison_.levels[index]);
     return std::string(level.passes ? "passed" : "passed; no result with moves") +
-           (gains ? "" : "; no faster or more available than CP");
+           (level.is_useful ? "" : "; no faster or more available than CP");
   }
 
   std::vector<std::string> notes() const {
@@ -150,8 +148,8 @@ std::string test_details_html(const TestTable& table, const TestVerdict& one, bo
   if (one.left_out) return html;
   html += "<dl>";
   for (std::size_t i = 0; i < one.levels.size(); ++i)
-    html +=
-        "<dt>" + escaped(table.label(i)) + "</dt><dd>" + escaped(table.result_at(one, i)) + "</dd>";
+    html += "<dt>" + escaped(table.label(i)) + "</dt><dd>" +
+            escaped(TestTable::result_at(one.levels[i])) + "</dd>";
   return html + "</dl>";
 }
 

@@ -7,14 +7,25 @@
 namespace capstan::lab {
 namespace {
 
+bool ignored_refusal(const TestVerdict::Run& one) {
+  return one.test->result == TrialResult::kRefused &&
+         one.test->test.outcome == TestCase::Outcome::kPassed;
+}
+
 // `runs` are those of one test at one level.
 TestVerdict::AtLevel judge_test_at_level(const std::vector<TestVerdict::Run>& runs,
                                          bool needs_moves) {
   TestVerdict::AtLevel level;
   bool passed_lag = false, passed_moves = false, fails_in_place = false;
+  // A refusal recurs in every run. A rare one in a test that passed belongs to a neighbour.
+  const bool owns_refusals =
+      std::ranges::count_if(runs, ignored_refusal) >= std::ranges::count_if(runs, [](auto one) {
+        return one.test->result == TrialResult::kPassed;
+      });
   for (const TestVerdict::Run& one : runs) {
     const Condition condition = one.run->trial.condition;
-    const std::optional<TrialResult> result = one.test->result;
+    const std::optional<TrialResult> result =
+        ignored_refusal(one) && !owns_refusals ? TrialResult::kPassed : one.test->result;
     if (result == TrialResult::kPassed) {
       passed_lag = passed_lag || condition == Condition::kLag;
       passed_moves = passed_moves || condition == Condition::kMove;
@@ -36,7 +47,7 @@ void complete_verdict(TestVerdict& verdict, const std::vector<std::vector<TestVe
   std::optional<TestVerdict::Run> timing;
   bool has_failure = false;
   for (std::size_t i = 0; i < runs.size(); ++i) {
-    const auto& level =
+    auto& level =
         verdict.levels.emplace_back(judge_test_at_level(runs[i], i > 0 && comparison.has_moves()));
     has_failure = has_failure || level.failure;
     if (level.timing) timing = level.timing;
@@ -47,7 +58,8 @@ void complete_verdict(TestVerdict& verdict, const std::vector<std::vector<TestVe
       if (i == 0 && has_lag(run->trial.condition))
         verdict.sends_requests |= is_unknown || test->requests > 0;
     }
-    if (i > 0 && !comparison.gains_over_cp(comparison.levels[i])) continue;
+    level.is_useful = i == 0 || comparison.gains_over_cp(comparison.levels[i]);
+    if (!level.is_useful) continue;
     if (level.passes) verdict.cheapest = i;
     if (level.passes_in_place) verdict.cheapest_in_place = i;
   }
@@ -58,10 +70,12 @@ void complete_verdict(TestVerdict& verdict, const std::vector<std::vector<TestVe
 }  // namespace
 
 std::optional<std::size_t> TestVerdict::failing_level() const {
+  std::optional<std::size_t> found;
   for (std::size_t i = cheapest ? *cheapest + 1 : 0; i < levels.size(); ++i) {
-    if (levels[i].failure) return i;
+    if (levels[i].failure && levels[i].is_useful) return i;
+    if (levels[i].failure && !found) found = i;
   }
-  return std::nullopt;
+  return found;
 }
 
 std::vector<TestVerdict> test_verdicts(const ProgramComparison& comparison) {

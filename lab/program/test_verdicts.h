@@ -21,20 +21,21 @@ struct TestVerdict {
   struct AtLevel {
     std::optional<Run> failure = {};  // the first run that rules the level out
     std::optional<Run> timing = {};   // a run that failed only by timing
+    bool is_useful = false;           // it is CP, or gains over CP
     bool passes = false;
     bool passes_in_place = false;  // in the runs in which each connection stays on its node
   };
 
   const TestCase* test = nullptr;    // in the healthy run
   std::vector<AtLevel> levels = {};  // as in the comparison
-  // Indexes of levels. They skip a level that was no faster and no more available than CP.
+  // Indexes of levels. They skip the levels that are not useful.
   std::optional<std::size_t> cheapest = {}, cheapest_in_place = {};
   // The run for which it is left out: it failed at CP, or all of its failures were by timing.
   std::optional<Run> left_out = {};
   bool sends_requests = false;
   bool uses_several_nodes = false;
 
-  // The most expensive level below `cheapest` that it fails.
+  // The most expensive level below `cheapest` that it fails, preferably a useful one.
   std::optional<std::size_t> failing_level() const;
 };
 

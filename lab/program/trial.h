@@ -83,6 +83,7 @@ struct Exchange {
   std::uint64_t connection = 0;
   std::uint32_t node = 0;
   std::uint64_t message = 0;
+  Micros received = 0;  // by the proxy, which can hold it until `start`
   Micros start = 0, end = Operation::kNever;
   std::string request = {}, reply = {};  // printable
   std::vector<std::string> keys = {};

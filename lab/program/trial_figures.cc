@@ -103,7 +103,8 @@ class TestAssignment {
     if (run.tests.empty()) return;
     std::vector<TimeSpan> requests;
     std::vector<Micros> anomalies;
-    for (const Exchange& one : run.traffic.exchanges) requests.push_back({one.start, one.end});
+    requests.reserve(run.traffic.exchanges.size());
+    for (const Exchange& one : run.traffic.exchanges) requests.push_back({one.received, one.end});
     for (const Operation& op : run.history.entries) {
       if (view.exchange_of(op) == nullptr) requests.push_back(span_of(op));
     }
@@ -153,7 +154,7 @@ class TestAssignment {
   TimeSpan span_of(const Operation& op) const {
     const Exchange* exchange = view_.exchange_of(op);
     return exchange == nullptr ? TimeSpan{op.start, op.end}
-                               : TimeSpan{exchange->start, exchange->end};
+                               : TimeSpan{exchange->received, exchange->end};
   }
 
   const ProgramRun& run_;
@@ -177,11 +178,12 @@ TrialFigures trial_figures(Trial trial, ProgramRun run) {
   count_by_key(findings, explainer, figures);
   count_program_requests(run.history.entries, view, figures);
   tests.add_to(figures, explainer);
-  figures.races =
-      find_races(run.history.entries, view, findings, [&](const Operation& a, const Operation& b) {
-        return run.tests.empty() ||
-               (tests.test_with(a) && tests.test_with(a) == tests.test_with(b));
-      });
+  figures.races = find_races(run.history.entries, view, findings,
+                             [&](const Operation& op) -> std::optional<std::string> {
+                               if (const auto test = tests.test_with(op))
+                                 return run.tests[*test].id;
+                               return run.tests.empty() ? std::optional("") : std::nullopt;
+                             });
   run.history = {.is_complete = run.history.is_complete};
   run.record.conflicts = std::vector<Conflict>();
   run.traffic.exchanges = std::vector<Exchange>();

@@ -16,8 +16,10 @@ bool has_failed(const TestFigures& one) { return one.test.outcome == TestCase::O
 // Whether the failure of a program or a test with these anomalies is due to an outage.
 bool is_outage(const TrialFigures& figures, const AnomalyCounts& own, bool tolerates_outages) {
   // A partition also stops watches and subscriptions.
-  if (is_at_cp(figures) && !figures.run.record.faults.empty()) return true;
-  if (own.inconsistencies() == 0 && figures.trial.condition == Condition::kKill) return true;
+  const bool had_fault = !figures.run.record.faults.empty();
+  if (had_fault && is_at_cp(figures)) return true;
+  if (had_fault && figures.trial.condition == Condition::kKill && own.inconsistencies() == 0)
+    return true;
   return figures.total.outages() > 0 && !(tolerates_outages && own.inconsistencies() > 0);
 }
 

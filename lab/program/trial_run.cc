@@ -135,6 +135,7 @@ class ProgramLoad final : public ExperimentLoad {
     run_.history = *std::move(history);
     run_.traffic = std::move(proxy_.traffic());
     for (Exchange& one : run_.traffic.exchanges) {
+      one.received -= started_->monotonic;
       one.start -= started_->monotonic;
       one.end = std::min(one.end - started_->monotonic, run_.record.load_end);
     }

@@ -88,7 +88,8 @@ SCRIPTS = {
 @case(SCRIPTS, sample=lambda name: name == "eventual_set")
 def a_shell_script_gets_its_known_answer(name):
     run = shell(SCRIPTS[name][1])
-    assert_answer(run, SCRIPTS[name][0], cp_local="passed" if name == "unique_ids" else "no_evidence")
+    cp_local = "passed" if name == "unique_ids" else "no_evidence"
+    assert_answer(run, SCRIPTS[name][0], cp_local=cp_local)
     assert_equal(run.json["decision"]["commands"], [f"capstan serve --mode={SCRIPTS[name][0]}"])
 
 
@@ -218,7 +219,8 @@ def each_test_of_a_suite_gets_a_verdict():
                   "test_lock": ("judged", "cp", None), "test_pure": ("no_requests", None, None)})
     assert_equal([(failure["request"], failure["key"]) for name in ("test_names", "test_lock")
                   for failure in tests[name]["failures"]],
-                 [("SADD names ann", "names in database 1"), ("SET lock 1 NX", "lock in database 1")])
+                 [("SADD names ann", "names in database 1"),
+                  ("SET lock 1 NX", "lock in database 1")])
     assert tests["test_jobs"]["failures"][0]["request"].startswith("BLPOP jobs")
     for internal in "lmpop", "llen", "__capstan_db":
         assert internal not in run.file(".json") + run.file(".html")
@@ -243,6 +245,20 @@ def test_mode():
                   for test in run.json["tests"]],
                  [("judged", []), ("left_out", [("cp", "wrong_result")]),
                   ("left_out", [("ap_quorum", "timing")])])
+
+
+@case(sample=lambda: False)
+def the_race_of_a_test_that_is_left_out_is_no_evidence():
+    run = suite("""
+import os, redis
+from concurrent.futures import ThreadPoolExecutor
+def connect(): return redis.from_url(os.environ["REDIS_URL"])
+def test_log(): assert connect().set("n/log", 1)
+def test_race():
+    list(ThreadPoolExecutor().map(lambda r: r.incr("n/1"), [connect(), connect(), connect()]))
+    assert False
+""", "--levels=ap-local", code=5)
+    assert_answer(run, "cp", ap="no_evidence")
 
 
 @case

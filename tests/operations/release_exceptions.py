@@ -122,6 +122,16 @@ CORRECTIONS = [
                       ("operations/conflict_log_test.py", '(first, "won"):\n',
                        '(first, "won"):\n        time.sleep(0.002)\n')]}),
     Correction(
+        "compare advised a weak level for a program that had no race, or that was no faster there "
+        "than at CP. Only the cases outside the sample expect that",
+        edits={V0_4: [("operations/programs_test.py", old, new) for old, new in {
+            '["likes", "user_name", "password"]': '["likes"]',
+            "@case(SCRIPTS, ": '@case(["eventual_set"], ',
+            '"--rtt=20ms")\n    assert_answer(run, "ap")\n    assert "No key was written at one '
+            'node and used at another" in run.text':
+                '"--rtt=20ms", code=5)\n    assert_answer(run, "cp", ap="no_evidence")',
+        }.items()]}),
+    Correction(
         "JSON.GET ignored its formatting options",
         failures={(release, "redis_documents"): ["json.get d indent"]
                   for release in (V0_1, V0_2, V0_3)}),
