@@ -111,6 +111,11 @@ TEST_CASE("cluster mutants: a switch compares its rows after all earlier batches
   check_scenario_catches(node::mutants::carry_before_claim, earlier_batch_commits_late);
 }
 
+TEST_CASE("cluster mutants: a fence is durable before the cutover, and stops reads") {
+  check_scenario_catches(cp::Mutant::kFenceForgotten, fence_is_not_stored);
+  check_scenario_catches(cp::Mutant::kReadBehindFence, fenced_member_is_read);
+}
+
 TEST_CASE("cluster mutants: a backup has the keys of a keyspace that is being created") {
   check_scenario_catches(node::mutants::backup_ignores_fence,
                          [] { return backup_misses_cutover("k/", 4 * kSecond); });

@@ -2,6 +2,9 @@
 #include <doctest/doctest.h>
 
 #include <functional>
+#include <string>
+#include <utility>
+#include <variant>
 
 #include "cp/raft/mutants.h"
 #include "tests/cp/engine/backoff_scenarios.h"
@@ -16,6 +19,7 @@
 #include "tests/cp/engine/range_credit_scenarios.h"
 #include "tests/cp/engine/replaced_entries.h"
 #include "tests/cp/engine/restored_disks.h"
+#include "tests/cp/raft/raft_builder.h"
 #include "tests/cp/raft/returning_disk.h"
 #include "tests/cp/raft/reused_copy.h"
 #include "tests/cp/state/layout_scenarios.h"
@@ -35,6 +39,32 @@ void check_caught(cp::Mutant mutant, const std::function<bool()>& scenario) {
 TEST_CASE("mutants: retries without backoff are caught") {
   check_caught(cp::Mutant::kHandoverWithoutBackoff, handovers_back_off);
   check_caught(cp::Mutant::kForwardWithoutBackoff, large_forward_backs_off);
+}
+
+TEST_CASE("mutants: a second vote after a restart is caught") {
+  check_caught(cp::Mutant::kVoteForgotten, [] {
+    cp::Raft restarted = member({.term = 4, .vote = k2});
+    restarted.step(k3, ask(4, {{3}, {9}}));
+    const cp::Ready ready = restarted.take_ready();
+    return !std::get<cp::VoteReply>(ready.send_after_durable.at(0).message.body).granted;
+  });
+}
+
+TEST_CASE("mutants: a compaction that sweeps under a long range is caught") {
+  check_caught(cp::Mutant::kSweepUnderRange, [] {
+    CpCluster cluster({.members = 1, .range_slice_keys = 10});
+    const int leader = cluster.elect();
+    for (int i = 10; i < 40; ++i) cluster.put_now(leader, "k" + std::to_string(i), "old");
+    Request range;
+    range.body = RangeRequest{.range = {"k", "l"}};
+    range.more_ready = [] {};
+    const auto stream = cluster.wait(cluster.submit(leader, std::move(range))).range;
+    REQUIRE(stream != nullptr);
+    cluster.put_now(leader, "k35", "new");
+    cluster.ask(leader, CompactRequest{.revision = 32, .physical = false});
+    cluster.run(1000);
+    return cluster.engine(leader).mvcc().sweep_state().swept.value == 0;
+  });
 }
 
 TEST_CASE("mutants: a wrong share for long ranges is caught") {

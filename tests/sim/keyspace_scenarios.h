@@ -775,17 +775,24 @@ inline std::string backup_misses_cutover(const std::string& prefix, Micros lag) 
   return std::get<RangeResult>(reply.body).kvs.empty() ? "the backup lacks the key" : "";
 }
 
+struct KeyspaceWithKey : QuietCluster {
+  KeyspaceWithKey() : QuietCluster(Mode::kCp) {
+    REQUIRE(insist(0, change(KeyspaceRequest::Action::kCreate, "k/", Mode::kAp)));
+    REQUIRE(reaches_mode(0, "k/", Mode::kAp));
+    REQUIRE(insist(0, PutRequest{.key = "k/a", .value = "v"}));
+    cluster.wait(3 * kSecond);
+    REQUIRE(leader() >= 0);
+  }
+  static KeyspaceRequest to_cp() {
+    return change(KeyspaceRequest::Action::kSwitch, "k/", Mode::kCp);
+  }
+};
+
 // Two batches of an earlier leader of a switch reach the Raft log. The first has the current value
 // of a key and is applied when the leader begins its copy. The second has another value.
 inline std::string earlier_batch_commits_late() {
-  using enum KeyspaceRequest::Action;
-  QuietCluster world(Mode::kCp);
-  REQUIRE(world.insist(0, QuietCluster::change(kCreate, "k/", Mode::kAp)));
-  REQUIRE(world.reaches_mode(0, "k/", Mode::kAp));
-  REQUIRE(world.insist(0, PutRequest{.key = "k/a", .value = "v"}));
-  world.cluster.wait(3 * kSecond);
+  KeyspaceWithKey world;
   const int leader = world.leader();
-  REQUIRE(leader >= 0);
   SimNode& node = world.cluster.node(leader);
   const Epoch attempt = next(world.log(leader)->keyspaces().last_epoch());
   const auto append_batch = [&](std::uint64_t number, const std::string& value) {
@@ -801,7 +808,7 @@ inline std::string earlier_batch_commits_late() {
   };
 
   const Index before = world.log(leader)->raft().log().last_index();
-  node.submit(request_of(QuietCluster::change(kSwitch, "k/", Mode::kCp)), [](const Reply&) {});
+  node.submit(request_of(KeyspaceWithKey::to_cp()), [](const Reply&) {});
   REQUIRE(world.cluster.within(
       kSecond, [&] { return world.log(leader)->raft().log().last_index() > before; }, 10));
   std::vector<std::pair<int, node::PeerMessage>> replies;
@@ -822,6 +829,52 @@ inline std::string earlier_batch_commits_late() {
   world.cluster.net->drop = nullptr;
   REQUIRE(world.reaches_mode(leader, "k/", Mode::kCp));
   return world.log(leader)->keyspaces().row("k/a") == "v" ? "" : "the outdated value remains";
+}
+
+// A member confirms the fence and misses the cutover. A client then deletes the key in CP mode.
+inline std::string fenced_member_is_read() {
+  KeyspaceWithKey world;
+  const int leader = world.leader(), victim = (leader + 1) % 3;
+  world.cluster.net->drop = [&](int, int to, const node::PeerMessage&) {
+    const KeyspaceRule& rule = world.cluster.node(leader).machine()->rules().of("k/");
+    const MemberId id = world.cluster.node(victim).id();
+    return to == victim &&
+           (rule.mode == Mode::kCp || std::ranges::count(rule.copies, id, &CopyReport::member) > 0);
+  };
+  REQUIRE(world.insist(leader, KeyspaceWithKey::to_cp()));
+  REQUIRE(world.reaches_mode(leader, "k/", Mode::kCp));
+  REQUIRE(world.insist(leader, redis_command({"del", "k/a"})));
+  REQUIRE(world.cluster.node(victim).machine()->rules().of("k/").fenced);
+  const auto reply = world.cluster.ask(victim, RangeRequest{.range = {"k/a", ""}}, kSecond);
+  return reply && reply->outcome != Outcome::kFailed ? "the fenced replica serves a read" : "";
+}
+
+// The disk of a member hangs before it records that the fence is committed. After a crash, that
+// member would accept AP writes again.
+inline std::string fence_is_not_stored() {
+  KeyspaceWithKey world;
+  const int leader = world.leader(), victim = (leader + 1) % 3;
+  const auto is_fenced = [&](int node) {
+    return world.cluster.node(node).machine()->rules().of("k/").fenced;
+  };
+  world.cluster.net->drop = [&](int, int to, const node::PeerMessage& message) {
+    const auto* raft = std::get_if<cp::Message>(&message);
+    const cp::Engine& log = *world.log(leader);
+    return to == victim && raft != nullptr &&
+           (is_fenced(leader) || log.raft().commit() > log.applied());
+  };
+  world.cluster.node(leader).submit(request_of(KeyspaceWithKey::to_cp()), [](const Reply&) {});
+  REQUIRE(world.cluster.within(5 * kSecond, [&] { return is_fenced(leader); }));
+  world.cluster.wait(20 * kMillisecond);
+  REQUIRE(!is_fenced(victim));
+  world.cluster.node(victim).volume().stalled_until = world.cluster.world.now() + 2 * kSecond;
+  world.cluster.net->drop = nullptr;
+  world.cluster.wait(kSecond);
+  const KeyspaceRule& rule = world.cluster.node(leader).machine()->rules().of("k/");
+  const MemberId id = world.cluster.node(victim).id();
+  const bool has_confirmed =
+      rule.mode == Mode::kCp || std::ranges::count(rule.copies, id, &CopyReport::member) > 0;
+  return has_confirmed ? "the member confirms a fence that is not durable" : "";
 }
 
 }  // namespace capstan::sim

@@ -141,6 +141,11 @@ TEST_CASE("keyspaces: a switch corrects the late batch of an earlier leader") {
   CHECK(earlier_batch_commits_late() == "");
 }
 
+TEST_CASE("keyspaces: a fence is durable before the cutover, and stops reads") {
+  CHECK(fence_is_not_stored() == "");
+  CHECK(fenced_member_is_read() == "");
+}
+
 TEST_CASE("keyspaces: a backup waits for a cutover that has already cleared the AP store") {
   for (const std::string prefix : {"k/", ""}) {
     CAPTURE(prefix);
