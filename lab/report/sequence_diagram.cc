@@ -13,7 +13,7 @@ namespace {
 
 std::string sequence_row(const SequenceDiagram& diagram, const SequenceDiagram::Event& event) {
   using enum SequenceDiagram::Event::Kind;
-  constexpr std::array kClasses{"request", "reply", "held", "step", "fault", "plain"};
+  constexpr std::array kClasses{"request", "reply", "late", "held", "step", "fault", "plain"};
   const bool is_message = event.kind <= kHeld;
   const std::size_t to = is_message ? event.to : event.from;
   CAPSTAN_ASSERT(std::max(event.from, to) < diagram.lanes.size());

@@ -21,7 +21,8 @@ struct SequenceDiagram {
     enum class Kind : std::uint8_t {
       kRequest,
       kReply,
-      kHeld,   // a message that does not reach `to` in time
+      kLate,   // a message that reaches `to` after the next events
+      kHeld,   // a message that does not reach `to`
       kNote,   // on the lane `from`
       kFault,  // across all lanes
       kPlain,  // across all lanes, such as a heal or a wait

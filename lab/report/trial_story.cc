@@ -69,6 +69,12 @@ std::string event_sentence(const TrialStep& step) {
   return step.time > kNotable ? time + '.' : "";
 }
 
+constexpr std::string_view kFinalReads = "The replicas converge, and the invariants read";
+
+bool shows_final_reads(const TrialRecord& result) {
+  return result.fails() && !result.invariant_reads.empty();
+}
+
 std::string user_name(const TrialOperation& op) { return "User " + std::to_string(op.user + 1); }
 
 std::string skipped_repetitions(const std::string& action, std::ptrdiff_t count) {
@@ -146,6 +152,8 @@ class TrialDrawing {
       }
     }
     add_late_messages();
+    if (shows_final_reads(result_))
+      add({kPlain, std::string(kFinalReads) + ": " + result_.invariant_reads, 0, 0, result_.end});
     std::ranges::stable_sort(diagram_.events, {}, &SequenceDiagram::Event::at);
     return std::move(diagram_);
   }
@@ -166,7 +174,10 @@ class TrialDrawing {
       }
       ++sent;
       const auto stop = std::ranges::find(op.stops, sent, &OperationStop::requests);
-      if (stop != op.stops.end()) add({kNote, "stops", user, user, request.attempts.back().end});
+      if (stop == op.stops.end()) continue;
+      add({kNote, "waits", user, user, request.attempts.back().end});
+      if (!op.is_aborted || stop + 1 != op.stops.end())
+        add({kNote, "continues", user, user, stop->ended});
     }
     if (op.end == Operation::kNever) return;
     add({kNote, op.is_aborted ? "the client crashes" : name + " ends: " + ending_of(op), user, user,
@@ -192,7 +203,7 @@ class TrialDrawing {
       if (write == nullptr || (!is_missed && !is_held) ||
           !drawn.emplace(write->first, message.from, message.to).second)
         continue;
-      add({kHeld,
+      add({is_held ? kHeld : kLate,
            message.is_lost_in_crash ? "replication is lost in the crash"
            : is_held                ? "replication is held back"
                      : "replication takes " + duration_text(message.arrives - message.sent),
@@ -243,6 +254,8 @@ std::vector<StoryStep> trial_story(const SearchTrial& trial, const TrialRecord& 
     }
   }
   story.insert(story.end(), continuations.begin(), continuations.end());
+  if (shows_final_reads(result))
+    story.push_back({result.end, std::string(kFinalReads) + ':', result.invariant_reads});
   std::ranges::stable_sort(story, {}, &StoryStep::at);
   return story;
 }

@@ -179,6 +179,7 @@ std::string conditions_of(const WorkloadReport& report, const Decision& decision
   if (!ties.empty())
     text += " The latency difference to " + node::listed(ties) + " is within the spread over " +
             std::to_string(report.seeds()) + " seeds.";
+  if (report.workload.client.routing == Routing::kPinned) text += " No user may ever change node.";
   if (chosen.model == DataModel::kCrdt) text += " The application must use the CRDT commands.";
   if (decision.advised->deployment.uses_tokens())
     text += " Its clients must pass their session tokens.";
@@ -212,8 +213,8 @@ void explain_no_level(const WorkloadReport& report, const std::string& goal, Dec
     decision.text += " --levels=all adds the stronger levels.";
   } else if (first.is_broken() && first.unsupported.empty()) {
     decision.has_application_bug = true;
-    decision.text += " The application or its invariant has a bug, because even CP " +
-                     rejection_reason(first) + '.';
+    decision.text.insert(0, "The application or its invariant has a bug, because even CP " +
+                                rejection_reason(first) + ". ");
     if (first.counterexample() != nullptr) {
       decision.example = &first;
       if (const std::string note = forced_draws_note(*first.counterexample()); !note.empty())

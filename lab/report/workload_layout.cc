@@ -99,7 +99,9 @@ std::string answer_page(const AnswerLayout& layout, ReportPage page, const std::
     const bool is_open = !example.text.empty();
     (is_open ? page.lead_html : examples) += folded_html(example.title, example.html, is_open);
   }
-  if (!commands.empty()) page.lead_html += "<pre class=\"card\">" + escaped(commands) + "</pre>\n";
+  if (!commands.empty())
+    page.lead_html += "<figure class=\"card\"><p class=\"title\">Deploy the answer</p><pre>" +
+                      escaped(commands) + "</pre></figure>\n";
   page.lead_html += levels_figure(layout);
   if (!layout.tested.empty())
     tested = report_table(

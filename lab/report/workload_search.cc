@@ -174,8 +174,12 @@ std::string gap_warning(const Workload& workload, const EvidenceGap& gap) {
   if (gap.kind == EvidenceGap::Kind::kLinesNeverRan)
     return "The operation " + first + " never ran " + lines_text(gap.lines) + " of " +
            escape_controls(workload.script_path) +
-           ". Add initial data or an operation that reaches this code.";
+           ". Add initial data or an operation that reaches this code, or end each line with the "
+           "comment -- unreachable.";
   const std::string& prefix = *gap.prefixes.begin();
+  if (gap.kind == EvidenceGap::Kind::kNeverHeldData)
+    return "The operation " + first + " changes keys under \"" + escape_controls(prefix) +
+           "\", but none of them ever existed. Check the prefix, or add initial data.";
   return (gap.names.front() == gap.names.back()
               ? "Two runs of " + first
               : "The operations " + first + " and \"" + gap.names.back() + '"') +
@@ -246,7 +250,7 @@ std::vector<std::vector<std::string>> tested_rows(const WorkloadReport& report,
                      long_time_text(in_seconds(coverage.longest_wait)) +
                      ". The search follows the limits that it finds in the workload, up to " +
                      std::to_string(kTrialCountMax) + " repetitions and 10 years."});
-  if (coverage.races.empty()) rows.push_back({"Races", "No two operations conflicted on a key."});
+  if (coverage.races.empty()) rows.push_back({"Races", "No two operations raced for a key."});
   std::vector<std::string> untested;
   for (std::size_t i = 0; i < kRisks.size(); ++i) {
     const auto risk = static_cast<Risk>(i);

@@ -28,6 +28,8 @@ FaultyStore::Report FaultyStore::alter(Request& request) {
   if (defect_ == kFreezes || (defect_ == kReadsStale && !request.writes))
     return repeat_first_reply(request);
   if (!rng_.chance(rate_)) return nullptr;
+  if (defect_ == kMisreports && rng_.chance(0.2))
+    return [](LuaList& replies) { replies.front() = {DataError{"ERR the store is faulty"}}; };
   if (defect_ == kMisreports || defect_ == kMisreportsState)
     return [this](LuaList& replies) { falsify(replies[rng_.below(replies.size())]); };
   if (defect_ == (request.writes ? kDropsWrites : kMissesKeys))

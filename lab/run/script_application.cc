@@ -181,6 +181,7 @@ class ScriptApplication final : public DeclaredApplication {
         if (next.node != task.node) move = "at " + node_name(next.node) + ": ";
       }
       if (unanswered_.erase(op) > 0) transcribe(*op, move + commands->transcript(replies));
+      if (inspects_) note_invariant_read(*commands, replies);
       if (report) report(replies);
       proceed(next, script_.resume(op, {replies}, client_.now()));
     };
@@ -196,6 +197,13 @@ class ScriptApplication final : public DeclaredApplication {
     }
     client_.send(*op, commands->transaction(), then, step->for_update,
                  task.is_chosen ? commands->text() : "");
+  }
+
+  void note_invariant_read(const ScriptCommands& commands, const LuaList& replies) {
+    std::vector<std::string>& reads = run_.invariant_reads;
+    if (reads.size() == WorkloadRun::kInvariantReadsMax) return;
+    std::string text = commands.transcript(replies);
+    if (std::ranges::count(reads, text) == 0) reads.push_back(std::move(text));
   }
 
   // Replaces the commands with those that the faulty store executes.

@@ -7,6 +7,7 @@
 #include <utility>
 
 #include "core/util/escape.h"
+#include "core/util/hash.h"
 
 namespace capstan::lab {
 namespace {
@@ -110,6 +111,7 @@ Status ScriptRuntime::finish(ExecutedOperation& op) {
                                      lua_string(capstan::to_text(op.outcome)),
                                      lua_string(kCompletions[std::to_underlying(op.completion)])});
   if (!results) return std::unexpected(results.error());
+  op.true_fields = xxh3(as_string(results->at(1)));
   for (const LuaValue& draw : as_list(results->at(0))) {
     const auto field = [&](std::size_t i) {
       return std::get<std::int64_t>(as_list(draw).at(i).value);

@@ -50,7 +50,7 @@ class ScriptRuntime {
   Result<ScriptStep> resume(const ExecutedOperation* op, const LuaValue& replies, Micros now);
   // Call this after each step of a chosen operation.
   void add_lines(ExecutedLines& lines) { lua_.take_lines(lines.ran, lines.code); }
-  // Sets the draws of a chosen operation.
+  // Sets the draws and the true fields of a chosen operation.
   Status finish(ExecutedOperation& op);
   // Call this when the invariants have returned.
   Status add_invariants(WorkloadRun& run);

@@ -343,9 +343,14 @@ end
 
 function finish_operation(id, micros, outcome, completion)
   local op, drawn = operations[id], tasks[id].drawn
+  local notes = {}
+  for field, value in pairs(is_trial and op or {}) do
+    if value and type(field) == "string" then table.insert(notes, field) end
+  end
+  table.sort(notes)
   op.finish, op.outcome, op.ok = micros / 1e6, outcome, completion == "acknowledged"
   tasks[id], ids[op] = nil, id
-  return drawn
+  return drawn, table.concat(notes)
 end
 
 function start_invariants()

@@ -112,11 +112,12 @@ struct ExecutedOperation : Operation {
   std::string id = {};                     // of a write
   std::vector<std::string> parents = {};   // IDs of the writes that it knowingly replaced
   std::size_t rows = 0;                    // returned by a scan
-  Micros queued = 0;             // before `start`, behind an earlier operation of its user
-  Micros slept = 0;              // in db.sleep
-  std::vector<Draw> draws = {};  // only of a chosen operation
-  Micros pause = 0;              // likewise
-  std::uint64_t commands = 0;    // of a script: a Bloom filter of its command names
+  Micros queued = 0;              // before `start`, behind an earlier operation of its user
+  Micros slept = 0;               // in db.sleep
+  std::vector<Draw> draws = {};   // only of a chosen operation
+  Micros pause = 0;               // likewise
+  std::uint64_t commands = 0;     // of a script: a Bloom filter of its command names
+  std::uint64_t true_fields = 0;  // a hash of the fields of `op` that are neither nil nor false
   bool sends_eval = false;
   bool is_chosen = false;
   std::vector<OperationStop> stops = {};
@@ -185,6 +186,8 @@ struct ReplicaObservations {
 };
 
 struct WorkloadRun {
+  static constexpr std::size_t kInvariantReadsMax = 7;
+
   Deployment deployment = {};
   // Ordered by start. The synthetic workload leaves none, because each is an entry of the history.
   std::deque<ExecutedOperation> operations = {};
@@ -198,9 +201,10 @@ struct WorkloadRun {
   std::string unsupported = {};                        // a refusal that no retry can change
   std::string refused_commands = {};                   // of that request, if a script sent it
   bool declares_writes = false;                        // an enabled operation is no query
-  std::vector<InvariantResult> invariants = {};        // of a script
-  ReplicaObservations replicas = {};                   // of the synthetic workload
-  std::vector<FinalState> final_reads = {};            // by node; see RunOptions
+  std::vector<std::string> invariant_reads = {};  // the first distinct ones, with their replies
+  std::vector<InvariantResult> invariants = {};   // of a script
+  ReplicaObservations replicas = {};              // of the synthetic workload
+  std::vector<FinalState> final_reads = {};       // by node; see RunOptions
   // An injection or a heal failed, or a node ended. The faults in force are then unknown.
   bool has_uncontrolled_fault = false;
 

@@ -38,6 +38,7 @@ class CallFinder {
       const Call call = calls_[next++];
       if (next <= types || has_unrun_lines(call.op.type)) vary_inputs(call);
       if (call.writes()) follow(call);
+      if (call.writes() && next <= types) repeat(call);
     }
     return std::move(calls_);
   }
@@ -216,6 +217,19 @@ class CallFinder {
     }
   }
 
+  // Reaches the end of a small supply, with equal inputs and with each input counting up.
+  void repeat(const Call& call) {
+    Operations same(kPreludeMax + 1, call.op);
+    explore(same);
+    for (const std::size_t input : inputs_of(call)) {
+      const Draw range = input_of(call.op, input, space_);
+      Operations counting = same;
+      for (std::int64_t i = 0; ChosenOperation & op : counting)
+        set_input(op, input, range.low + i++ % (range.high - range.low + 1));
+      explore(std::move(counting));
+    }
+  }
+
   // Reaches the behaviours that need several operations, of which none has a new behaviour alone.
   void walk(const Call& call) {
     Operations operations = call.prelude;
@@ -248,6 +262,7 @@ std::vector<Call> find_calls(const Workload& workload, const PlanOptions& plan,
 std::uint64_t behaviour_hash(const TrialOperation& op) {
   constexpr std::size_t kRequestsMax = 8;
   std::string parts = std::to_string(op.type) + ' ' + std::to_string(op.commands) + ' ' +
+                      std::to_string(op.true_fields) + ' ' +
                       std::to_string(std::to_underlying(op.completion));
   for (const std::uint32_t line : op.lines.ran) parts += ' ' + std::to_string(line);
   for (const SentRequest& request : op.requests | std::views::take(kRequestsMax)) {

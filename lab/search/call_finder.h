@@ -1,8 +1,9 @@
 // Finds a call for each behaviour of each operation, by running operations in sequence at one node.
 //
 // A behaviour consists of the executed lines, the commands, the key prefixes, the requests that
-// found data and the completion. The finder tries the ends of each range and the constants of the
-// script as inputs, and runs each operation after each call that writes.
+// found data, the fields that the operation sets and its completion. The finder tries the ends of
+// each range and the constants of the script as inputs. It repeats each operation, and runs each
+// one after each call that writes.
 //
 // Invariants: the result depends only on the results of the trials. No operation of a prelude can
 // be left out. The numbers of calls and trials are bounded.

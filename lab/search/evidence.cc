@@ -20,6 +20,10 @@ void Evidence::add(const TrialRecord& result, const std::vector<OperationType>& 
     code_[name].lines.insert(op.lines.code.begin(), op.lines.code.end());
     ran_.insert(op.lines.ran.begin(), op.lines.ran.end());
     add_uses(op, name, ++id);
+    for (const SentRequest& request : op.requests) {
+      if (!request.found_data && !op.sends_eval) continue;  // a script need not return anything
+      for (const KeyAccess& access : request.accesses) with_data_.insert(key_prefix(access.key));
+    }
   }
   add_encounters(result, types);
   invariants_.insert(result.kept.begin(), result.kept.end());
@@ -67,6 +71,7 @@ void Evidence::add_encounters(const TrialRecord& result, const std::vector<Opera
 
 void Evidence::absorb(const Evidence& other) {
   ran_.insert(other.ran_.begin(), other.ran_.end());
+  with_data_.insert(other.with_data_.begin(), other.with_data_.end());
   encounters_.insert(other.encounters_.begin(), other.encounters_.end());
   violated_.insert(other.violated_.begin(), other.violated_.end());
 }
@@ -106,6 +111,13 @@ std::vector<EvidenceGap> Evidence::gaps(const std::string& script) const {
     });
     if (!gap.lines.empty()) all.push_back(std::move(gap));
   }
+  std::map<std::string, std::string> empty;  // by prefix: an operation that writes it
+  for (const auto& by_operation : uses_ | std::views::values) {
+    for (const auto& [name, use] : by_operation) {
+      if (use.writes && !with_data_.contains(use.prefix)) empty.emplace(use.prefix, name);
+    }
+  }
+  for (const auto& [prefix, name] : empty) all.push_back({kNeverHeldData, {name}, {}, {prefix}});
   for (const auto& [prefix, first, second] : missing_encounters())
     all.push_back({kNeverMet, {first, second}, {}, {prefix}});
   return all;

@@ -24,14 +24,15 @@ struct EvidenceGap {
     kLinesNeverRan,
     kNeverMet,  // two operations use keys of one shape, and never the same key
     kInvariantNeverFailed,
+    kNeverHeldData,  // an operation only deletes or changes keys that never exist
   };
   Kind kind = Kind::kLinesNeverRan;
   std::vector<std::string> names = {};  // of the operations or the invariant
   std::vector<std::uint32_t> lines = {};
   std::set<std::string> prefixes = {};  // that the gap concerns
 };
-inline constexpr std::string_view kEvidenceGaps[] = {"lines_never_ran", "operations_never_met",
-                                                     "invariant_never_failed"};
+inline constexpr std::string_view kEvidenceGaps[] = {
+    "lines_never_ran", "operations_never_met", "invariant_never_failed", "prefix_never_held_data"};
 
 class Evidence {
  public:
@@ -73,6 +74,7 @@ class Evidence {
   std::set<std::uint32_t> ran_;
   std::set<Encounter> encounters_;
   std::set<std::string> violated_;
+  std::set<std::string> with_data_;  // prefixes
 };
 
 }  // namespace capstan::lab

@@ -64,7 +64,10 @@ void GapCloser::close(const Workload& workload, const PlanOptions& plan,
   std::map<const Sample*, std::int64_t> spent;
   for (std::uint32_t round = 0; round < kRounds; ++round) {
     for (const Sample& sample : samples_ | std::views::values) {
-      if (evidence.gaps(workload.script).empty()) return;
+      if (std::ranges::all_of(evidence.gaps(workload.script), [](const EvidenceGap& gap) {
+            return gap.kind == EvidenceGap::Kind::kNeverHeldData;  // no faulty store closes it
+          }))
+        return;
       if (spent[&sample] > kCostPerSample) continue;
       // The shift lets a trial meet another defect when the sample starts again.
       const std::size_t size = sample.trials.size();

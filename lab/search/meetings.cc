@@ -57,6 +57,14 @@ std::vector<CallPair> candidates_of(const std::vector<Call>& calls, const TrialS
     if (const std::uint32_t user = anchor.op.user;
         !space.moves_users && user + space.nodes < space.users)
       users.push_back(user + space.nodes);
+    // The operation that enables a behaviour also races with it, as the last two parts of a whole
+    // do.
+    if (!anchor.prelude.empty()) {
+      CallPair pair{
+          {anchor.prelude.begin(), anchor.prelude.end() - 1}, anchor.prelude.back(), anchor.op};
+      if (pair.other.user == pair.anchor.user) pair.other.user = users.front();
+      all.push_back(std::move(pair));
+    }
     for (const Call& other : calls) {
       if (!adds_partner(other, calls)) continue;
       if (space.types[anchor.op.type].is_query && space.types[other.op.type].is_query) continue;

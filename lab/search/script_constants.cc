@@ -179,6 +179,7 @@ class ConstantFolder {
 
 // Lua attributes jumps and the final return to lines such as `end)` and `else`.
 bool has_statement(std::string_view line) {
+  if (line.contains("-- unreachable")) return false;
   line = line.substr(0, line.find("--"));
   for (std::size_t at = 0;
        (at = line.find_first_not_of(" \t\r),;}", at)) != std::string_view::npos;) {

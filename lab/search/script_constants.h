@@ -19,7 +19,8 @@ struct ScriptConstants {
 };
 ScriptConstants script_constants(std::string_view source);
 
-// The numbers of the lines that hold more than the end of a block, from 1.
+// The numbers of the lines that hold more than the end of a block, from 1. It omits those with
+// the comment "-- unreachable".
 std::set<std::uint32_t> statement_lines(std::string_view script);
 
 }  // namespace capstan::lab

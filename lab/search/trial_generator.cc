@@ -301,6 +301,19 @@ class TrialGenerator::Builder {
     add_queries(other_);
   }
 
+  // Two operations follow when `left` units remain. The first stops while the second runs.
+  void interleave_at(const Series& series, std::int64_t left, std::uint32_t stop) {
+    TrialStep step = approach(series, std::max<std::int64_t>(series.count - left, 1));
+    for (const std::uint32_t node : {hit_, other_}) {
+      continue_series(step);
+      step.repeat = 1;
+      step.stop = node == hit_ ? stop : 0;
+      step.op.user = node;
+      place(step, node);
+      settle();
+    }
+  }
+
   // One operation reaches a limit, and another one that tests it runs at several nodes.
   void use_at_limit(const Series& series, std::uint32_t type, std::optional<Risk> risk) {
     const TrialStep step = approach(series, series.count + 1);
@@ -703,6 +716,7 @@ TrialGenerator::CountPlan TrialGenerator::plan_counts(std::size_t writer, const 
   Micros each = kMillisecond;
   for (Series& shape : shapes) {
     const TrialRecord result = run(directed(writer, &Builder::probe, shape));
+    limits_.learn(result);
     const Repetitions probe = series_in(result, sample);
     if (probe.size() > 1) each = std::max(each, probe[1].start - probe[0].start);
     for (const auto& [limit, count] : limits_.repetitions_to_limits(probe)) {
@@ -741,12 +755,20 @@ TrialGenerator::CountPlan TrialGenerator::plan_counts(std::size_t writer, const 
 
 void TrialGenerator::aim_at_counts(std::size_t writer, std::optional<Risk> risk,
                                    const Runner& run) {
+  constexpr std::int64_t kStopsMax = 3;
   if (!count_plans_.contains(writer)) count_plans_[writer] = plan_counts(writer, run);
   CountPlan& plan = count_plans_[writer];
   if (risk == Risk::kCrash || risk == Risk::kClockOffset) return;
   for (const Series& series : risk ? plan.excesses : plan.races) {
     const TrialRecord result = run(risk ? directed(writer, &Builder::exceed, series, *risk)
                                         : directed(writer, &Builder::race_at, series));
+    // The limit can be the last value that passes, or the first one that does not.
+    for (std::int64_t stop = 1; !risk && stop < std::min(series.sample.requests, kStopsMax + 1);
+         ++stop) {
+      for (const std::int64_t left : {1, 2})
+        run(directed(writer, &Builder::interleave_at, series, left,
+                     static_cast<std::uint32_t>(stop)));
+    }
     const Repetitions done = series_in(result, series.sample);
     const bool falls_short =
         !risk && counter_restarts(done) && done.back().completion != Completion::kDeclined;

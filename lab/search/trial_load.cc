@@ -11,6 +11,7 @@
 #include "lab/run/script_losses.h"
 #include "lab/run/workload_invariants.h"
 #include "lab/run/workload_mix.h"
+#include "node/config/terminal.h"
 
 namespace capstan::lab {
 namespace {
@@ -263,6 +264,7 @@ TrialRecord TrialLoad::result(const std::optional<RunFailure>& failure) {
     out.completion = op.completion;
     out.outcome = op.outcome;
     out.commands = op.commands;
+    out.true_fields = op.true_fields;
     out.sends_eval = op.sends_eval;
     out.transcript = workload_.script.empty() ? mix_transcript(op) : op.transcript;
     out.draws = op.draws;
@@ -284,6 +286,9 @@ TrialRecord TrialLoad::result(const std::optional<RunFailure>& failure) {
     result_.message = message;
     return std::move(result_);
   };
+  result_.end = ended_at_.value_or(0);
+  if (run_.invariant_reads.size() < WorkloadRun::kInvariantReadsMax)
+    result_.invariant_reads = node::separated_by("; ", run_.invariant_reads);
   result_.refused_commands = run_.refused_commands;
   if (!run_.unsupported.empty()) return conclude(kUnsupported, run_.unsupported);
   if (failure && !failure->is_usage_error) return conclude(kUndecided, failure->message);

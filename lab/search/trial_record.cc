@@ -15,11 +15,12 @@ void transfer(Io& io, Value& v) {
   [[maybe_unused]] const auto fields = [&](auto&... field) { (transfer(io, field), ...); };
   if constexpr (std::is_same_v<Value, TrialRecord>) {
     fields(v.kind, v.invariant, v.message, v.operations, v.step_times, v.longest_partition,
-           v.refused_commands, v.messages, v.kept, v.violated);
+           v.refused_commands, v.messages, v.kept, v.violated, v.invariant_reads, v.end);
   } else if constexpr (std::is_same_v<Value, TrialOperation>) {
     fields(v.step, v.repetition, v.type, v.user, v.node, v.partition, v.side, v.start, v.end,
-           v.completion, v.outcome, v.commands, v.sends_eval, v.transcript, v.draws, v.accesses,
-           v.observed, v.route, v.requests, v.lines, v.ttls_at_stop, v.stops, v.is_aborted);
+           v.completion, v.outcome, v.commands, v.true_fields, v.sends_eval, v.transcript, v.draws,
+           v.accesses, v.observed, v.route, v.requests, v.lines, v.ttls_at_stop, v.stops,
+           v.is_aborted);
   } else if constexpr (std::is_same_v<Value, OperationStop>) {
     fields(v.requests, v.began, v.ended);
   } else if constexpr (std::is_same_v<Value, SentRequest>) {

@@ -19,7 +19,7 @@ struct TrialOperation {
   Micros start = 0, end = 0;
   Completion completion = Completion::kUnknown;
   Outcome outcome = Outcome::kUnknown;
-  std::uint64_t commands = 0;  // see ExecutedOperation
+  std::uint64_t commands = 0, true_fields = 0;  // see ExecutedOperation
   bool sends_eval = false;
   std::string transcript = {};
   std::vector<Draw> draws = {};
@@ -59,6 +59,8 @@ struct TrialRecord {
   std::string refused_commands = {};                  // see WorkloadRun
   std::vector<ReplicationMessage> messages = {};      // the last ones before the end of the steps
   std::vector<std::string> kept = {}, violated = {};  // the invariants of a script
+  std::string invariant_reads = {};                   // with their replies; empty if there are many
+  Micros end = 0;                                     // of the steps
 
   bool fails() const { return kind >= Kind::kViolated; }
 };

@@ -114,6 +114,9 @@ GAPS = {
             db.call("INCR", "sold/0")
           end
         end)""", {"kind": "lines_never_ran", "names": ["buy"], "lines": [7]}, ["hits/"]),
+    "typo": (COUNTED + 'operation("reset", 1, function() db.call("DEL", "hit/1") end)',
+             {"kind": "prefix_never_held_data", "names": ["reset"], "prefixes": ["hit/"]},
+             ["hits/"]),
     "prefix": (COUNTED + """
         operation("low", 1, function() db.call("INCR", "user/" .. math.random(10)) end)
         operation("high", 1, function() db.call("INCR", "user/" .. math.random(100, 200)) end)""",
@@ -136,6 +139,31 @@ def a_gap_in_the_evidence_withholds_the_deploy_command(name, newline):
     assert "EVIDENCE IS INCOMPLETE" in decision["text"].split(". ")[0], decision
     assert "capstan serve" not in run.text + run.file(".html"), run.text
     assert warning in " ".join(run.text.split("Answer: ")[1].split()), run.text
+
+
+@case
+def defensive_code_is_no_gap():
+    text = COUNTED + """operation("buy", 1, function()
+          local reply = db.pcall("INCR", "sold/" .. math.random(9))
+          if type(reply) == "table" then
+            return false
+          elseif reply < 1 then
+            db.call("DEL", "sold/0")  -- unreachable
+          end
+        end)"""
+    assert_equal(run_script(text, "--accept=disk-loss").json["decision"]["gaps"], [])
+
+
+@case([4, 12, 60], range(3), sample=lambda parts, seed: parts != 12 and seed == 0)
+def the_last_two_parts_of_a_whole_race(parts, seed):
+    text = variant("barrier", "PARTS = 4", f"PARTS = {parts}")
+    assert_equal(answer_of(run_script(text, f"--seed={seed}", levels="cp").json), "bug")
+
+
+@case
+def a_counterexample_shows_what_the_invariants_read():
+    text = " ".join(run_known("cache-aside", "cp").text.split())
+    assert 'the invariants read: MGET cache/1 row/1 -> ["none" "2"]' in text, text
 
 
 @case(["cart/ap-local-crdt", "seats/cp"], sample=lambda row: row == "cart/ap-local-crdt")
