@@ -4,6 +4,7 @@
 #include <iterator>
 #include <set>
 #include <string>
+#include <tuple>
 #include <utility>
 
 #include "core/util/hash.h"
@@ -97,7 +98,9 @@ Corpus::Sample Corpus::simplest(std::uint32_t type) const {
   std::uint64_t weight = 0;
   for (const auto& [key, behaviour] : known->second) {
     for (const auto& [variant, sample] : behaviour.variants) {
-      if (behaviour.weight < weight || (behaviour.weight == weight && sample.cost >= best.cost))
+      // An operation that lost a race has no prelude either, but it declined early.
+      if (std::tuple(behaviour.weight, -sample.cost, sample.requests) <=
+          std::tuple(weight, -best.cost, best.requests))
         continue;
       weight = behaviour.weight;
       best = sample;
