@@ -273,7 +273,7 @@ foreach(script IN LISTS scripts)
     # Its TLS handshakes have deadlines, so it runs first and without other nodes.
     set(seconds 110)
     set(slots ${realtime_slots})
-  elseif(name MATCHES "/(lua|matrix|members|programs|scripts|stores|upgrade|workloads)$"
+  elseif(name MATCHES "/(lua|matrix|members|programs|scripts|search|stores|upgrade|workloads)$"
       OR name STREQUAL operations/slow_links)
     set(seconds 100)
   endif()

@@ -57,20 +57,21 @@ bool runs_workload(const WorkloadFigures& column) {
 
 // The search of the choice also speaks for a stronger level of its mode. Session tokens and a
 // staleness bound need a decision of the user, so those levels are not free.
-const WorkloadFigures& strongest_at_no_cost(const WorkloadReport& report,
-                                            const WorkloadFigures& choice) {
+const WorkloadFigures* stronger_at_no_cost(const WorkloadReport& report,
+                                           const WorkloadFigures& choice) {
   for (const WorkloadFigures& column : report.columns) {
     const Deployment& level = column.deployment;
     if (choice.deployment.is_weaker_than(level) && !level.uses_tokens() && !level.is_bounded() &&
         !column.is_broken() && runs_workload(column) && !lacks_measured_writes(choice) &&
         is_as_fast(column, choice) && is_as_available(column, choice))
-      return column;
+      return &column;
   }
-  return choice;
+  return nullptr;
 }
 
 void advise(const WorkloadReport& report, Decision& decision) {
-  decision.advised = &strongest_at_no_cost(report, *decision.choice);
+  const WorkloadFigures* stronger = stronger_at_no_cost(report, *decision.choice);
+  decision.advised = stronger != nullptr ? stronger : decision.choice;
   decision.keyspaces =
       advise_keyspaces(report.workload, *decision.choice, decision.advised->deployment);
   for (const EvidenceGap& gap : decision.gaps) {

@@ -84,8 +84,9 @@ def the_answer_states_the_completed_bound():
     orders = [report["cp_local"]["search"]["orders"] for report in reports]
     assert_equal([one["completed"] for one in orders], ["none", "no_fault"] + 2 * ["one_fault"])
     assert_equal(orders[2], orders[3])
-    for report, phrase in zip(reports, ["did not complete those without a fault", "did not complete those with one fault",
-                                        f"all {orders[2]['run']} orders of two operations"]):
+    phrases = ["did not complete those without a fault", "did not complete those with one fault",
+               f"all {orders[2]['run']} orders of two operations"]
+    for report, phrase in zip(reports, phrases):
         assert phrase in report["decision"]["text"], report["decision"]
 
 
