@@ -289,7 +289,8 @@ export function inForce(told, still, now) {
         continue;
       }
       const kind = fault.delay_micros ? `${fault.delay_micros / 1000} ms delay`
-        : fault.loss_percent ? `${fault.loss_percent}% loss` : 'Partition';
+        : fault.loss_percent ? `${fault.loss_percent}% loss`
+          : fault.bits_per_second ? `${fault.bits_per_second / 1e6} Mbit/s limit` : 'Partition';
       if (fault.out) add(kind, `${name} → ${fault.peer}`, left);
       if (fault.in) add(kind, `${fault.peer} → ${name}`, left);
     }
@@ -299,7 +300,8 @@ export function inForce(told, still, now) {
   return [...kinds].map(([kind, { where, left }]) => {
     const places = [...where].sort().filter((link) => !(where.has(back(link)) && back(link) < link));
     const text = places.map((link) => (where.has(back(link)) ? link.replace('→', '–') : link)).join(', ');
-    return `${kind}: ${text}; ${Math.ceil(left / 1000)} s left`;
+    const isPermanent = left > 86_400_000; // as in LabFault::is_permanent()
+    return `${kind}: ${text}${isPermanent ? '' : `; ${Math.ceil(left / 1000)} s left`}`;
   });
 }
 

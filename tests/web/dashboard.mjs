@@ -250,6 +250,18 @@ await test('the model: rates, gaps, lag under load and byte escapes', async () =
   });
 });
 
+await test('the model: a bandwidth limit is no partition, and a permanent fault has no countdown', async () => {
+  const page = await open(url);
+  const lines = await page.evaluate(async () => {
+    const { inForce } = await import('./web/model.js');
+    const link = { peer: 'n2', in: false, out: true };
+    const faults = [{ ...link, bits_per_second: 2.5e6, remaining_micros: 9e6 },
+      { ...link, delay_micros: 40000, remaining_micros: 3.6e12 }];
+    return inForce([{ name: 'n1', at: 0, faults }], new Map(), 0);
+  });
+  deepStrictEqual(lines, ['2.5 Mbit/s limit: n1 → n2; 9 s left', '40 ms delay: n1 → n2']);
+});
+
 await test('the model: a killed leader is neither the leader nor a partition', async () => {
   const page = await open(url);
   const seen = await page.evaluate(async () => {
