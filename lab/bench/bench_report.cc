@@ -135,9 +135,10 @@ void add_sweep_warnings(const BenchSweep& sweep, BenchContent& content) {
   const std::optional<std::string> busy = busy_machine_warning(all);
   if (busy) lines.push_back(*busy);
   for (const BenchCurve& curve : sweep.curves) {
-    if (!busy && is_window_limited(curve)) {
-      lines.push_back("The number of open requests limited the peak of " + curve.system.name +
-                      ". Raise --clients or --inflight.");
+    if (is_window_limited(curve)) {
+      lines.push_back(
+          "The number of open requests limited the peak of " + curve.system.name +
+          (busy ? ", unless the other processes did." : ". Raise --clients or --inflight."));
     }
     BenchErrors errors;
     for (const BenchPoint* point : curve.points()) {

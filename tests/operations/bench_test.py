@@ -226,6 +226,8 @@ def rounds_alternate_and_cp_pays_the_round_trip():
         # The peak queues nothing, unless other processes delay it.
         queued = system["peak"]["p50_ms"]["median"] >= 1.25 * cp["p50_ms"]["median"]
         assert ("The number of open requests limited the peak of CP" in out) != queued, out
+        text = " ".join(out.split())
+        assert "Other processes used" not in text or "Raise --clients" not in text, out
         low, high = sorted(run["p50_ms"] for run in cp["runs"])
         assert_equal(cp["p50_ms"], {"median": (low + high) / 2, "min": low, "max": high})
         assert low >= 40, cp
