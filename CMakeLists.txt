@@ -77,8 +77,8 @@ if(CMAKE_SYSTEM_PROCESSOR STREQUAL x86_64)
 endif()
 capstan_unit(capstan_core all FILES core/*.cc)
 
-add_library(capstan_crdt INTERFACE)
-target_link_libraries(capstan_crdt INTERFACE capstan_core)
+capstan_library(capstan_crdt capstan_core)
+capstan_unit(capstan_crdt all FILES crdt/*.cc)
 
 capstan_library(capstan_datatypes capstan_crdt PRIVATE PkgConfig::MPFR)
 capstan_unit(capstan_datatypes stream FILES datatypes/stream/*.cc)
@@ -99,7 +99,7 @@ if(CMAKE_CXX_COMPILER_ID STREQUAL "GNU" AND CMAKE_UNITY_BUILD AND NOT CAPSTAN_SA
   target_compile_options(capstan_datatypes PRIVATE --param=inline-unit-growth=200)
 endif()
 
-foreach(layer core datatypes engine cp ap)
+foreach(layer core crdt datatypes engine cp ap)
   target_compile_options(capstan_${layer} PRIVATE ${CAPSTAN_SIMULATED_OPTIONS})
 endforeach()
 # The engines neither throw nor catch. Without unwinding code they compile faster.
@@ -177,8 +177,8 @@ include(cmake/Schemas.cmake)
 
 capstan_library(capstan_app capstan_lab)
 capstan_unit(capstan_app all COLD FILES app/*.cc)
-set(CAPSTAN_LAYERS capstan_core capstan_datatypes capstan_engine capstan_cp capstan_ap capstan_net
-  capstan_schema capstan_node capstan_fake_disk capstan_sim capstan_lab capstan_cli)
+set(CAPSTAN_LAYERS capstan_core capstan_crdt capstan_datatypes capstan_engine capstan_cp capstan_ap
+  capstan_net capstan_schema capstan_node capstan_fake_disk capstan_sim capstan_lab capstan_cli)
 capstan_executable(capstan ${CAPSTAN_LAYERS} capstan_app)
 target_link_libraries(capstan PRIVATE ${CAPSTAN_ALLOCATOR})
 

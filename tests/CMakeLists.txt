@@ -30,6 +30,9 @@ capstan_library(capstan_ap_harness capstan_test_disk capstan_ap)
 capstan_unit(capstan_ap_harness all FILES ap/*.cc EXCEPT ap/*_test.cc ap/replica/main.cc)
 target_compile_options(capstan_ap_harness PRIVATE -O1 -fno-exceptions)
 
+capstan_library(capstan_key_model capstan_crdt)
+capstan_unit(capstan_key_model all FILES crdt/key/*.cc EXCEPT crdt/key/*_test.cc)
+
 capstan_library(capstan_model capstan_core)
 capstan_unit(capstan_model all FILES model/*.cc EXCEPT model/*_test.cc model/main.cc)
 
@@ -45,12 +48,12 @@ function(capstan_test_program name)
 endfunction()
 
 set(core capstan_core capstan_test_disk)
-set(engine capstan_core capstan_datatypes capstan_engine capstan_test_disk)
+set(engine capstan_core capstan_crdt capstan_datatypes capstan_engine capstan_test_disk)
 set(all ${CAPSTAN_LAYERS} capstan_test_disk)
 set(doctest capstan_test_support)
 capstan_test_program(core_tests LINK ${core} ${doctest} FILES core/*.cc)
-capstan_test_program(crdt_tests LINK ${core} ${doctest} FILES crdt/*.cc
-  LOCAL kReplicas Universe walk)
+capstan_test_program(crdt_tests LINK ${core} capstan_crdt capstan_key_model ${doctest}
+  FILES crdt/*_test.cc LOCAL kReplicas Universe walk)
 capstan_test_program(datatypes_tests LINK ${engine} ${doctest} FILES datatypes/*.cc)
 capstan_test_program(engine_tests LINK ${engine} ${doctest} FILES engine/*.cc)
 capstan_test_program(cp_tests LINK ${all} ${doctest} FILES cp/*.cc)
@@ -92,7 +95,7 @@ add_dependencies(soak capstan lossy_disk)
 if(NOT CAPSTAN_SANITIZE)
   capstan_library(capstan_planted absl::btree
     PRIVATE capstan_lmdb PkgConfig::MPFR PkgConfig::SODIUM spdlog::spdlog)
-  capstan_unit(capstan_planted data FILES ../datatypes/*.cc)
+  capstan_unit(capstan_planted data FILES ../crdt/*.cc ../datatypes/*.cc)
   capstan_unit(capstan_planted storage FILES ../core/*.cc ../engine/*.cc)
   capstan_unit(capstan_planted cp FILES ../cp/*.cc)
   capstan_unit(capstan_planted ap FILES ../ap/*.cc)
@@ -109,7 +112,8 @@ if(NOT CAPSTAN_SANITIZE)
   capstan_test_program(sim_planted LINK capstan_planted capstan_planted_node capstan_simulator
     FILES sim/main.cc)
   capstan_test_program(planted_tests
-    LINK capstan_planted capstan_planted_node capstan_ap_harness capstan_simulator ${doctest}
+    LINK capstan_planted capstan_planted_node capstan_ap_harness capstan_key_model capstan_simulator
+      ${doctest}
     FILES planted/cluster_test.cc planted/slow_link_test.cc)
   capstan_unit(planted_tests_code engines COLD FILES planted/*.cc)
   # The regular node/machine shares an object file with code that the simulator needs. The linker

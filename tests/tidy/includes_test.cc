@@ -24,6 +24,7 @@ const std::map<std::string, Names> kMayInclude = {
     {"core/storage", {"core/util"}},
     {"core/api", {"core/util"}},
     {"crdt", {"core/util"}},
+    {"crdt/key", {"crdt"}},
     {"datatypes", {"crdt", "core/storage", "core/api"}},
     {"datatypes/stream", {"datatypes"}},
     {"engine", {"datatypes"}},

@@ -1,0 +1,193 @@
+#include "crdt/key/head.h"
+
+#include <algorithm>
+#include <tuple>
+#include <utility>
+
+#include "core/util/check.h"
+#include "crdt/key/mutants.h"
+
+namespace capstan {
+
+KeyHead::Writer KeyHead::writer(const Actor& actor) const {
+  const auto at = std::ranges::lower_bound(writers_, actor, {}, &Writer::actor);
+  return at != writers_.end() && at->actor == actor ? *at : Writer{actor};
+}
+
+KeyHead::Writer& KeyHead::listed(const Actor& actor) {
+  const auto at = std::ranges::lower_bound(writers_, actor, {}, &Writer::actor);
+  return at != writers_.end() && at->actor == actor ? *at : *writers_.insert(at, {actor});
+}
+
+const KeyTtl* KeyHead::find(const Dot& ttl) const {
+  const auto at = std::ranges::find(ttls_, ttl, &KeyTtl::dot);
+  return at == ttls_.end() ? nullptr : &*at;
+}
+
+void KeyHead::insert(KeyTtl ttl) {
+  CAPSTAN_ASSERT(find(ttl.dot) == nullptr);
+  const auto at = std::ranges::lower_bound(ttls_, ttl.dot, {}, &KeyTtl::dot);
+  ttls_.insert(at, std::move(ttl));
+}
+
+VersionVector KeyHead::positions(Sequence Writer::* position) const {
+  VersionVector all;
+  for (const Writer& one : writers_) all.raise(one.actor, one.*position);
+  return all;
+}
+
+void KeyHead::raise(Sequence Writer::* position, const VersionVector& to) {
+  for (Writer& one : writers_) {
+    one.*position = std::max(one.*position, std::min(to.of(one.actor), one.last));
+  }
+}
+
+DotSpans KeyHead::spans(bool ignores_unverified) const {
+  DotSpans all;
+  for (const Writer& one : writers_) {
+    Sequence hidden = std::max(one.expired, one.cleared);
+    for (const KeyTtl& ttl : ttls_) {
+      if (ttl.is_unverified_expiry() && !ignores_unverified) {
+        hidden = std::max(hidden, ttl.expires.of(one.actor));
+        continue;
+      }
+      for (const DotSpan& span : ttl.held) {
+        if (span.actor != one.actor || key_mutants::renewal_holds_nothing) continue;
+        const Sequence deleted = key_mutants::renewal_beats_delete ? Sequence() : one.cleared;
+        all.add({one.actor, std::max(span.after, deleted), span.last});
+      }
+    }
+    all.add({one.actor, hidden, one.last});
+  }
+  return all;
+}
+
+VersionVector KeyHead::hidden_prefix() const {
+  const DotSpans kept = retained();
+  VersionVector prefix;
+  for (const Writer& one : writers_) {
+    const auto first = std::ranges::find(kept, one.actor, &DotSpan::actor);
+    prefix.raise(one.actor, first == kept.end() ? one.last : first->after);
+  }
+  return prefix;
+}
+
+std::vector<Dot> KeyHead::edges() const {
+  std::vector<Dot> all;
+  const auto add = [&](const Actor& actor, Sequence at) {
+    all.push_back({actor, std::max(at, writer(actor).cleared)});
+  };
+  for (const Writer& one : writers_) {
+    add(one.actor, one.cleared);
+    add(one.actor, one.expired);
+  }
+  for (const KeyTtl& ttl : ttls_) {
+    for (const DotSpan& span : ttl.held) add(span.actor, span.after);
+    for (const auto& [actor, last] : ttl.expires.entries()) add(actor, last);
+  }
+  return all;
+}
+
+const KeyTtl* KeyHead::deciding_ttl(const KeyRegister& own) const {
+  const Dot string = !ttls_.empty() && own.is_shown(visible()) ? own.origin : Dot();
+  const KeyTtl* latest = nullptr;
+  for (const KeyTtl& ttl : ttls_) {
+    if (ttl.is_unverified_expiry()) continue;
+    if (string && ttl.string != string && !key_mutants::ttl_fits_any_string) continue;
+    if (latest == nullptr ||
+        std::tie(ttl.deadline, ttl.lease) > std::tie(latest->deadline, latest->lease)) {
+      latest = &ttl;
+    }
+  }
+  return latest;
+}
+
+// An actor that is not listed has no earlier write left in this key.
+void KeyHead::record(const Dot& dot) {
+  Writer& own = listed(dot.actor);
+  CAPSTAN_ASSERT(dot.sequence > own.last);
+  if (!own.last) own.cleared = {dot.sequence.value - 1};
+  own.last = dot.sequence;
+}
+
+void KeyHead::record_increment(const Dot& dot) { listed(dot.actor).counted = dot.sequence; }
+
+void KeyHead::clear(const VersionVector& writes) {
+  raise(&Writer::cleared, writes);
+  std::erase_if(ttls_, [&](const KeyTtl& ttl) { return writes.covers(ttl.dot); });
+}
+
+void KeyHead::remove_ttls() {
+  std::erase_if(ttls_, [](const KeyTtl& ttl) { return !ttl.is_unverified_expiry(); });
+}
+
+void KeyHead::renew(KeyTtl ttl) {
+  CAPSTAN_ASSERT(!ttl.is_unverified_expiry());
+  ttl.held = visible();
+  if (key_mutants::renewal_holds_expired) {
+    for (const Writer& one : writers_) ttl.held.add({one.actor, {}, one.last});
+  }
+  remove_ttls();
+  insert(std::move(ttl));
+}
+
+// One unverified expiry replaces the earlier ones, so that a head stays small for as long as its
+// replica is isolated.
+void KeyHead::expire(KeyTtl expiry, KeyClock clock) {
+  CAPSTAN_ASSERT(expiry.is_unverified_expiry());
+  CAPSTAN_ASSERT(expiry.deadline <= clock.now);
+  const VersionVector writes = expiry.expires;
+  std::erase_if(ttls_, [&](const KeyTtl& ttl) {
+    if (!writes.covers(ttl.dot) && ttl.dot != expiry.dot) return false;
+    for (const DotSpan& span : ttl.held) expiry.held.add(span);
+    if (!ttl.is_unverified_expiry()) return true;
+    expiry.deadline = std::max(expiry.deadline, ttl.deadline);
+    expiry.expires.join(ttl.expires);
+    if (!expiry.string) expiry.string = ttl.string;
+    return true;
+  });
+  insert(std::move(expiry));
+  verify(clock);
+}
+
+void KeyHead::verify(KeyClock clock) {
+  if (key_mutants::unverified_clock_trusted) clock.earliest = clock.now;
+  for (KeyTtl& ttl : ttls_) {
+    if (ttl.deadline > clock.now && !key_mutants::early_expiry_stays) ttl.expires = {};
+  }
+  std::erase_if(ttls_, [&](const KeyTtl& ttl) {
+    if (!ttl.is_unverified_expiry() || ttl.deadline > clock.earliest) return false;
+    raise(&Writer::expired, ttl.expires);
+    return true;
+  });
+}
+
+void KeyHead::join(const KeyHead& other, const VersionVector& we_saw,
+                   const VersionVector& they_saw) {
+  for (const Writer& theirs : other.writers_) {
+    Writer& ours = listed(theirs.actor);
+    for (const auto at : {&Writer::last, &Writer::expired, &Writer::cleared, &Writer::counted}) {
+      ours.*at = std::max(ours.*at, theirs.*at);
+    }
+  }
+  std::erase_if(ttls_, [&](const KeyTtl& ours) {
+    return they_saw.covers(ours.dot) && other.find(ours.dot) == nullptr;
+  });
+  for (const KeyTtl& theirs : other.ttls_) {
+    const auto ours = std::ranges::find(ttls_, theirs.dot, &KeyTtl::dot);
+    if (ours == ttls_.end()) {
+      if (!we_saw.covers(theirs.dot)) insert(theirs);
+    } else if (!theirs.is_unverified_expiry()) {
+      ours->expires = {};
+    }
+  }
+}
+
+void KeyHead::forget(const VersionVector& deleted, const DotSpans& stored) {
+  std::erase_if(writers_, [&](const Writer& one) {
+    return deleted.covers({one.actor, one.last}) &&
+           std::ranges::count(stored, one.actor, &DotSpan::actor) == 0;
+  });
+}
+
+}  // namespace capstan

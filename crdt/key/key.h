@@ -1,0 +1,161 @@
+// The rules of one AP key, which is a head (crdt/key/head.h) and a cell for each element
+// (crdt/key/cell.h). They read no clock and no table. The caller supplies the time, the dots and
+// the version vectors.
+//
+//     a: HSET s user ann; EXPIRE s 10 ──► EXPIRE s 3600 ──────────────────────┐
+//     b:                 has both     ──► the 10 s pass: expiry; HSET s seen 1 ┴──► user, seen
+//
+// Laws:
+//   1  A merge is a join. Replicas with equal version vectors have equal contents.
+//   2  A command is one dot. An expiry, a delete or a replacement changes only the head and the
+//      key's own cell.
+//   3  settle(), free_values() and collect() change no read, and win over no client's write. A
+//      replica that has freed a value gets it back in one way: it fetches the whole key.
+//   4  Reads and commands see the same key, which is the one that settle() leaves.
+//   5  Only KeyCommand::remove() and KeyCommand::clear() delete.
+//   6  If every write had a TTL, the key ends up empty. A merge reports each value that an expiry
+//      takes from a renewed key.
+//
+// tests/crdt/key checks them in every interleaving of small histories, and in long random ones.
+//
+// Source  Almeida, Shoker & Baquero, "Delta State Replicated Data Types", arXiv:1603.01529, 2016.
+#pragma once
+
+#include <cstddef>
+#include <cstdint>
+#include <limits>
+#include <optional>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "crdt/key/cells.h"
+#include "crdt/key/head.h"
+#include "crdt/key/losses.h"
+
+namespace capstan {
+
+// The replicated part of a key, or a delta of it. A delta has the whole head, so a head never
+// arrives after its elements.
+struct KeyState {
+  KeyHead head;
+  CellMap cells;
+  bool is_whole = true;
+
+  friend bool operator==(const KeyState&, const KeyState&) = default;
+};
+
+KeyState whole_key(const KeyHead& head, const KeyCells& cells);
+// The cells that a replica with `vector` lacks. It must have every write that this one has
+// collected.
+KeyState key_delta(const KeyHead& head, const KeyCells& cells, const VersionVector& vector);
+
+// The part of a key that is not replicated.
+struct KeyUpkeep {
+  // The newest writes of a busy key are never stable, so collect() waits for an earlier state.
+  struct Snapshot {
+    VersionVector seen, cleared;
+    VersionVector hidden;  // these writes have been hidden ever since
+
+    friend bool operator==(const Snapshot&, const Snapshot&) = default;
+  };
+
+  VersionVector freed;  // covers every register that has lost its value
+  std::optional<Snapshot> snapshot;
+
+  friend bool operator==(const KeyUpkeep&, const KeyUpkeep&) = default;
+};
+
+// The key as a client sees it. The view is valid until the key changes.
+class KeyView {
+ public:
+  KeyView(const KeyHead& head, const KeyCells& cells, KeyClock clock);
+  // Ignores an expiry that is due.
+  KeyView(const KeyHead& head, const KeyCells& cells);
+
+  bool exists() const;
+  CellContents read(std::string_view element) const { return cells_.get(element).read(visible_); }
+  const DotSpans& visible() const { return visible_; }
+  std::int64_t deadline() const { return deadline_; }
+  std::int64_t lease() const { return lease_; }
+
+ private:
+  const KeyCells& cells_;
+  DotSpans visible_;
+  std::int64_t deadline_ = KeyTtl::kNoDeadline, lease_ = 0;
+};
+
+// Changes a key whose parts the caller owns.
+class ReplicatedKey {
+ public:
+  struct Arrival {
+    const KeyState& state;
+    const VersionVector& they_saw;
+    const VersionVector& we_saw;  // covers the vector that a delta was made for
+  };
+  struct Receipt {
+    bool wrote = false;  // an expiry has taken the dot
+    std::vector<KeyLoss> losses;
+  };
+  // A pass over the cells, in steps. Any other change may happen between two steps.
+  struct Sweep {
+    std::size_t cells_per_step = std::numeric_limits<std::size_t>::max();
+    std::optional<std::string> next = {};  // set if the pass needs another step
+  };
+
+  ReplicatedKey(KeyHead& head, KeyCells& cells, KeyUpkeep& upkeep)
+      : head_(head), cells_(cells), upkeep_(upkeep) {}
+
+  // Writes the expiry that is due, and decides unverified ones. Returns whether it has used `dot`.
+  bool settle(const Dot& dot, KeyClock clock);
+  // Joins the two states, and expires what each side held at a deadline that has passed. nullopt:
+  // the delta needs a value or a total that this replica has dropped. Nothing has changed then, and
+  // the caller must fetch the whole key. A whole key is never refused.
+  std::optional<Receipt> receive(const Arrival& arrival, const Dot& dot, KeyClock clock);
+
+  // Frees the values of hidden writes.
+  void free_values(Sweep& sweep);
+  // Removes stable garbage. A write is stable if every member has it and nothing concurrent can
+  // still arrive. A stable expiry first becomes a delete. Returns whether that has used `dot`.
+  bool collect(const VersionVector& stable, const Dot& dot, Sweep& sweep);
+
+ private:
+  friend class KeyCommand;
+
+  bool lacks_parts_for(const KeyHead& merged) const;
+  std::vector<Dot> edges() const;
+  void join_cells(const Arrival& arrival, KeyLosses& losses);
+
+  KeyHead& head_;
+  KeyCells& cells_;
+  KeyUpkeep& upkeep_;
+};
+
+// The changes of one command. Create it directly after settle(), and only if the command writes.
+class KeyCommand {
+ public:
+  KeyCommand(ReplicatedKey key, const LwwTag& tag);
+
+  // This must come first. It also removes what has expired, so it wins over a renewal.
+  void clear();
+
+  // A string keeps its TTL, as with APPEND. A SET is clear() and then put().
+  void put(std::string_view element, std::string value);
+  void add(std::string_view element, const Amount& by, CounterKind kind = CounterKind::kInteger);
+  void remove(std::string_view element);
+
+  // This must come last.
+  void renew(std::int64_t deadline, std::int64_t lease = 0);
+
+ private:
+  void write(std::string_view element, KeyRegister reg);
+
+  ReplicatedKey key_;
+  KeyHead& head_;
+  KeyCells& cells_;
+  LwwTag tag_;
+  VersionVector before_;
+  bool existed_;
+};
+
+}  // namespace capstan

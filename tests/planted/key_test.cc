@@ -1,0 +1,49 @@
+// A directed history must detect each mutant of an AP key.
+#include <doctest/doctest.h>
+
+#include <algorithm>
+#include <cstddef>
+#include <initializer_list>
+
+#include "crdt/key/mutants.h"
+#include "tests/crdt/key/scenarios.h"
+
+namespace capstan::key_test {
+
+TEST_CASE("mutants: every broken rule of an AP key is caught") {
+  using namespace key_mutants;  // NOLINT(google-build-using-namespace)
+  const auto fails = [](const Scenario& scenario) { return !scenario.run().empty(); };
+  REQUIRE(std::ranges::none_of(scenarios(), fails));
+  std::size_t position = 0;
+  for (bool* mutant : {&renewal_holds_nothing,
+                       &renewal_holds_expired,
+                       &renewal_beats_delete,
+                       &ttl_fits_any_string,
+                       &edit_omits_ttl,
+                       &empty_key_keeps_ttl,
+                       &read_waits_for_expiry,
+                       &merge_before_own_expiry,
+                       &expiry_covers_both_sides,
+                       &late_ttl_ignored,
+                       &late_message_expires,
+                       &expiry_restarts_slot,
+                       &expired_value_unlisted,
+                       &unverified_clock_trusted,
+                       &early_expiry_stays,
+                       &unverified_expiry_frees,
+                       &freeing_drops_tag,
+                       &freed_value_not_fetched,
+                       &total_not_fetched,
+                       &unstable_state_collected,
+                       &restored_write_collected,
+                       &snapshot_totals_dropped,
+                       &expiry_collected_directly,
+                       &collected_slot_returns}) {
+    CAPTURE(++position);
+    *mutant = true;
+    CHECK(std::ranges::any_of(scenarios(), fails));
+    *mutant = false;
+  }
+}
+
+}  // namespace capstan::key_test
