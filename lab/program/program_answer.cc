@@ -23,6 +23,10 @@ std::string rejection_text(const TrialFigures& figures) {
          (cause ? ": " + cause->sentence() : "; only the program's output shows the cause");
 }
 
+std::string report_warning(const ProgramRun& run) {
+  return "A JUnit report was ignored. " + escape_controls(run.report_problem) + '.';
+}
+
 std::string no_choice_text(const ProgramComparison& comparison) {
   const ProgramRun& healthy = comparison.baseline().run;
   const std::string address =
@@ -43,7 +47,8 @@ std::string no_choice_text(const ProgramComparison& comparison) {
                                          : "exited with code " + std::to_string(*code);
   if (failed == &comparison.baseline()) {
     return "The program must first pass on a healthy CP cluster, but it " + ending +
-           (address.empty() ? "." : " and never connected.") + address;
+           (address.empty() ? "." : " and never connected.") + address +
+           (healthy.report_problem.empty() ? "" : ' ' + report_warning(healthy));
   }
   return "The program fails even at CP: it " + ending + ' ' +
          condition_phrase(failed->trial.condition) +
@@ -124,9 +129,7 @@ std::vector<std::string> gap_warnings(const ProgramComparison& comparison,
                        counted_noun(static_cast<std::uint64_t>(count), "test") +
                        " that failed at CP or only by timing.");
   }
-  if (!healthy.run.report_problem.empty())
-    warnings.push_back("A JUnit report was ignored. " +
-                       escape_controls(healthy.run.report_problem) + '.');
+  if (!healthy.run.report_problem.empty()) warnings.push_back(report_warning(healthy.run));
   return warnings;
 }
 

@@ -248,18 +248,21 @@ std::set<std::string> ProgramComparison::raced_prefixes(const ProgramLevel& leve
       if (one.is_left_out || one.result == TrialResult::kTiming) unchecked.insert(one.test.id);
     }
   }
-  if (!unchecked.empty()) unchecked.emplace();  // a race of an unknown test can be theirs
-  const auto add = [&](const std::set<PrefixRace>& races) {
+  const auto add = [&](const TrialFigures& run, const std::set<PrefixRace>& races) {
+    const auto is_checked = [&](std::size_t at) {
+      return !unchecked.contains(run.tests[at].test.id);
+    };
     for (const PrefixRace& race : races) {
-      if (!unchecked.contains(race.test)) raced.insert(race.prefix);
+      if (race.tests.empty() ? unchecked.empty() : std::ranges::all_of(race.tests, is_checked))
+        raced.insert(race.prefix);
     }
   };
   for (const ProgramLevel& any : levels) {
     for (const TrialFigures& one : any.runs) {
       // After an outage, a single client can reconnect while its last request is outstanding.
       if (one.total.outages() > 0) continue;
-      add(one.races.overlapping);
-      if (&any == &level) add(one.races.merged);
+      add(one, one.races.overlapping);
+      if (&any == &level) add(one, one.races.merged);
     }
   }
   return raced;

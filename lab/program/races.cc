@@ -40,7 +40,7 @@ std::vector<const Operation*> overlapping_requests(std::vector<const Operation*>
 }  // namespace
 
 Races find_races(const History& entries, const ClientView& view,
-                 const std::vector<Finding>& findings, const TestOf& test_of) {
+                 const std::vector<Finding>& findings, const TestsOfRequests& tests) {
   Races races;
   std::map<std::string_view, std::vector<const Operation*>> by_key;
   std::set<Micros> resets;
@@ -54,15 +54,15 @@ Races find_races(const History& entries, const ClientView& view,
   }
   for (const auto& [key, ops] : by_key) {
     for (const Operation* op : overlapping_requests(ops, view))
-      races.overlapping.insert({shown_prefix(key), test_of(*op).value_or("")});
+      races.overlapping.insert({shown_prefix(key), tests.possible(*op)});
   }
   for (const Finding& one : findings) {
     if (one.kind != Anomaly::kConcurrentWrite) continue;
     const auto reset = resets.upper_bound(one.missed->start);
-    const std::optional<std::string> test = test_of(*one.request);
-    if ((reset == resets.end() || *reset > one.at) && test && test == test_of(*one.missed) &&
+    const std::optional<std::size_t> test = tests.likely(*one.request);
+    if ((reset == resets.end() || *reset > one.at) && test && test == tests.likely(*one.missed) &&
         have_different_connections(*one.request, *one.missed, view))
-      races.merged.insert({shown_prefix(one.key), *test});
+      races.merged.insert({shown_prefix(one.key), tests.possible(*one.request)});
   }
   return races;
 }

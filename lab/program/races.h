@@ -13,8 +13,8 @@
 namespace capstan::lab {
 
 struct PrefixRace {
-  std::string prefix = {};  // of the key (lab/run/key_prefixes.h), printable
-  std::string test = {};    // its ID; empty if it is unknown
+  std::string prefix = {};              // of the key (lab/run/key_prefixes.h), printable
+  std::vector<std::size_t> tests = {};  // that can have caused it; empty if that is unknown
   friend auto operator<=>(const PrefixRace&, const PrefixRace&) = default;
 };
 
@@ -26,11 +26,14 @@ struct Races {
   std::set<PrefixRace> merged = {};
 };
 
-// Returns the ID of the request's test. It is empty for a program without tests, and nullopt if the
-// test is unknown.
-using TestOf = std::function<std::optional<std::string>(const Operation&)>;
+// Both return indexes of the run's tests.
+struct TestsOfRequests {
+  // The estimate. A program without tests counts as one test.
+  std::function<std::optional<std::size_t>(const Operation&)> likely;
+  std::function<std::vector<std::size_t>(const Operation&)> possible;
+};
 
 Races find_races(const History& entries, const ClientView& view,
-                 const std::vector<Finding>& findings, const TestOf& test_of);
+                 const std::vector<Finding>& findings, const TestsOfRequests& tests);
 
 }  // namespace capstan::lab

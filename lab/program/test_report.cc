@@ -94,12 +94,13 @@ class TestTable {
       std::string text =
           label(*level) + ": " + test_failure_text(*one.levels[*level].failure) + '.';
       for (std::size_t i = one.levels.size(); --i > *one.cheapest;) {
-        if (one.levels[i].passes)
+        if (one.levels[i].passes_in_place && !one.levels[i].failure && !one.levels[i].is_useful)
           return text + ' ' + label(i) + " passed, but was no faster than CP.";
       }
       return text;
     }
-    return one.sends_requests && !one.uses_several_nodes ? "It used only one node at a time." : "";
+    return one.sends_requests && !one.uses_several_nodes ? "No request depended on another node."
+                                                         : "";
   }
 
   static std::string result_at(const TestVerdict::AtLevel& level) {

@@ -52,6 +52,19 @@ class SpanScore {
   const Micros tolerance_;
 };
 
+// Each test takes at least its duration minus the rounding, and at most its duration plus that.
+// The last entry is the earliest end of the run. The result is empty if the tests cannot have run
+// one after the other.
+std::vector<Micros> earliest_starts(const std::vector<TestCase>& tests, Micros run_end) {
+  const Micros rounding = duration_resolution(tests) / 2;
+  std::vector<Micros> earliest{0};
+  for (const TestCase& test : tests) {
+    if (test.duration < 0) return {};
+    earliest.push_back(earliest.back() + std::max<Micros>(test.duration - rounding, 0));
+  }
+  return tests.empty() || earliest.back() > run_end ? std::vector<Micros>() : earliest;
+}
+
 }  // namespace
 
 Micros duration_resolution(const std::vector<TestCase>& tests) {
@@ -78,16 +91,9 @@ std::optional<std::vector<TimeSpan>> place_tests(const std::vector<TestCase>& te
   constexpr Micros kStatesMax = 4'000'000;
   // A runner takes its time to describe a failure, so a gap after one costs less.
   constexpr double kLongGapCost = 1, kFailureGapCost = 0.1, kShortGapCost = 0.2;
-  if (tests.empty()) return std::nullopt;
-  // Each test takes at least its duration minus the rounding, and at most its duration plus that.
-  const Micros rounding = duration_resolution(tests) / 2;
-  std::vector<Micros> earliest{0};
-  for (const TestCase& test : tests) {
-    if (test.duration < 0) return std::nullopt;
-    earliest.push_back(earliest.back() + std::max<Micros>(test.duration - rounding, 0));
-  }
-  const Micros slack = run_end - earliest.back();
-  if (slack < 0) return std::nullopt;
+  const std::vector<Micros> earliest = earliest_starts(tests, run_end);
+  if (earliest.empty()) return std::nullopt;
+  const Micros rounding = duration_resolution(tests) / 2, slack = run_end - earliest.back();
   const Micros step = std::max<Micros>(rounding / 4, slack * std::ssize(tests) / kStatesMax + 1);
   const auto delays = static_cast<std::size_t>(slack / step + 1);
   const auto short_gap = static_cast<std::uint32_t>((2 * rounding + kMillisecond) / step + 1);
@@ -126,6 +132,25 @@ std::optional<std::vector<TimeSpan>> place_tests(const std::vector<TestCase>& te
     spans[test] = span_of(test, delay);
   CAPSTAN_ASSERT(std::ranges::is_sorted(spans, {}, &TimeSpan::start));
   return spans;
+}
+
+PossibleTests::PossibleTests(const std::vector<TestCase>& tests, Micros run_end)
+    : earliest_(earliest_starts(tests, run_end)) {
+  if (earliest_.empty()) return;
+  slack_ = run_end - earliest_.back();
+  const Micros rounding = duration_resolution(tests);
+  for (const TestCase& test : tests) longest_.push_back(test.duration + rounding);
+}
+
+std::vector<std::size_t> PossibleTests::of(TimeSpan request) const {
+  std::vector<std::size_t> tests;
+  // A test ends no later than the next one can start.
+  const auto next = std::ranges::lower_bound(earliest_, request.end - slack_) - earliest_.begin();
+  for (auto test = static_cast<std::size_t>(std::max<std::ptrdiff_t>(next - 1, 0));
+       test < longest_.size() && earliest_[test] <= request.start; ++test) {
+    if (request.end - request.start <= longest_[test]) tests.push_back(test);
+  }
+  return tests;
 }
 
 std::optional<std::size_t> test_of(const std::vector<TimeSpan>& tests, TimeSpan request) {

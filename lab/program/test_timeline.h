@@ -36,6 +36,19 @@ std::optional<std::vector<TimeSpan>> place_tests(const std::vector<TestCase>& te
                                                  const std::vector<TimeSpan>& requests,
                                                  std::vector<Micros> anomalies, Micros run_end);
 
+// The tests that can have sent a request, however the unreported time is distributed. An answer
+// may rely on this, and not on the estimate.
+class PossibleTests {
+ public:
+  PossibleTests(const std::vector<TestCase>& tests, Micros run_end);
+  // Ascending indexes. The result is empty if the test is unknown, as in a parallel run.
+  std::vector<std::size_t> of(TimeSpan request) const;
+
+ private:
+  std::vector<Micros> earliest_, longest_;  // the start and the duration of each test
+  Micros slack_ = 0;
+};
+
 // The index of the span that holds the middle of the request.
 std::optional<std::size_t> test_of(const std::vector<TimeSpan>& tests, TimeSpan request);
 

@@ -12,6 +12,18 @@ bool ignored_refusal(const TestVerdict::Run& one) {
          one.test->test.outcome == TestCase::Outcome::kPassed;
 }
 
+// Whether a connection has missed the write of another one. That needs no move if the test spreads
+// its connections over the nodes.
+bool missed_other_connection(const TestFigures& test) {
+  const std::optional<Explanation>& cause = test.cause;
+  return cause && cause->request && cause->missed &&
+         cause->requests[*cause->request].connection != cause->requests[*cause->missed].connection;
+}
+
+bool is_in_place(const TestVerdict::Run& one) {
+  return std::ranges::count(kMovingConditions, one.run->trial.condition) == 0;
+}
+
 // `runs` are those of one test at one level.
 TestVerdict::AtLevel judge_test_at_level(const std::vector<TestVerdict::Run>& runs,
                                          bool needs_moves) {
@@ -22,6 +34,8 @@ TestVerdict::AtLevel judge_test_at_level(const std::vector<TestVerdict::Run>& ru
       std::ranges::count_if(runs, ignored_refusal) >= std::ranges::count_if(runs, [](auto one) {
         return one.test->result == TrialResult::kPassed;
       });
+  const bool is_spread = std::ranges::any_of(
+      runs, [](const auto& one) { return is_in_place(one) && one.test->nodes.size() > 1; });
   for (const TestVerdict::Run& one : runs) {
     const Condition condition = one.run->trial.condition;
     const std::optional<TrialResult> result =
@@ -33,7 +47,7 @@ TestVerdict::AtLevel judge_test_at_level(const std::vector<TestVerdict::Run>& ru
       level.timing = one;
     } else if (result > TrialResult::kUnavailable) {
       if (!level.failure || (!level.failure->test->cause && one.test->cause)) level.failure = one;
-      fails_in_place = fails_in_place || std::ranges::count(kMovingConditions, condition) == 0;
+      fails_in_place |= is_in_place(one) || (is_spread && missed_other_connection(*one.test));
     }
   }
   level.passes_in_place = passed_lag && !fails_in_place;

@@ -99,7 +99,7 @@ class TestAssignment {
  public:
   TestAssignment(const ProgramRun& run, const ClientView& view,
                  const std::vector<Finding>& findings)
-      : run_(run), view_(view), findings_(findings) {
+      : run_(run), view_(view), findings_(findings), possible_(run.tests, run.record.load_end) {
     if (run.tests.empty()) return;
     std::vector<TimeSpan> requests;
     std::vector<Micros> anomalies;
@@ -117,6 +117,11 @@ class TestAssignment {
   // nullopt: it belongs to none, or the tests have no timeline.
   std::optional<std::size_t> test_with(const Operation& op) const {
     return spans_ ? test_of(*spans_, span_of(op)) : std::nullopt;
+  }
+
+  TestsOfRequests lookups() const {
+    return {[this](const Operation& op) { return run_.tests.empty() ? 0 : test_with(op); },
+            [this](const Operation& op) { return possible_.of(span_of(op)); }};
   }
 
   void add_to(TrialFigures& figures, const Explainer& explainer) const {
@@ -160,6 +165,7 @@ class TestAssignment {
   const ProgramRun& run_;
   const ClientView& view_;
   const std::vector<Finding>& findings_;
+  PossibleTests possible_;
   std::optional<std::vector<TimeSpan>> spans_;
 };
 
@@ -178,12 +184,7 @@ TrialFigures trial_figures(Trial trial, ProgramRun run) {
   count_by_key(findings, explainer, figures);
   count_program_requests(run.history.entries, view, figures);
   tests.add_to(figures, explainer);
-  figures.races = find_races(run.history.entries, view, findings,
-                             [&](const Operation& op) -> std::optional<std::string> {
-                               if (const auto test = tests.test_with(op))
-                                 return run.tests[*test].id;
-                               return run.tests.empty() ? std::optional("") : std::nullopt;
-                             });
+  figures.races = find_races(run.history.entries, view, findings, tests.lookups());
   run.history = {.is_complete = run.history.is_complete};
   run.record.conflicts = std::vector<Conflict>();
   run.traffic.exchanges = std::vector<Exchange>();

@@ -67,10 +67,9 @@ void TrialJudge::judge_tests(TrialFigures& figures) const {
 }
 
 void TrialJudge::leave_out_failures(const TrialFigures& figures) {
-  // If no other test uses the cluster, there is nothing left to compare.
-  if (std::ranges::none_of(figures.tests, [&](const TestFigures& one) {
-        return one.result == TrialResult::kPassed && !left_out_.contains(one.test.id) &&
-               (one.requests > 0 || !figures.has_timeline);
+  // Without a request or another test, there is nothing left to compare.
+  if (figures.requests == 0 || std::ranges::none_of(figures.tests, [&](const TestFigures& one) {
+        return one.result == TrialResult::kPassed && !left_out_.contains(one.test.id);
       }))
     return;
   for (const TestFigures& one : figures.tests) {

@@ -247,18 +247,49 @@ def test_mode():
                   ("left_out", [("ap_quorum", "timing")])])
 
 
+# A pause makes the times of the requests fit either test.
+@case([(0, 0), (0, 0.05), (0.3, 0.05)], sample=lambda pauses: pauses[0] > 0)
+def the_race_of_a_test_that_is_left_out_is_no_evidence(pauses):
+    run = suite(f"""
+import os, time, redis
+from concurrent.futures import ThreadPoolExecutor
+def connect(): return redis.from_url(os.environ["REDIS_URL"])
+def take(r): r.get("n/1"); time.sleep({pauses[1]}); r.incr("n/1")
+def test_log(): assert connect().set("n/log", 1); time.sleep({pauses[0]})
+def test_race():
+    list(ThreadPoolExecutor().map(take, [connect(), connect(), connect()]))
+    assert False
+""", "--levels=ap-local", code=5)
+    assert_answer(run, "cp", ap="no_evidence")
+
+
 @case(sample=lambda: False)
-def the_race_of_a_test_that_is_left_out_is_no_evidence():
+def the_race_of_a_test_beside_one_that_is_left_out_is_evidence():
     run = suite("""
 import os, redis
 from concurrent.futures import ThreadPoolExecutor
 def connect(): return redis.from_url(os.environ["REDIS_URL"])
-def test_log(): assert connect().set("n/log", 1)
+def test_before(): assert False
 def test_race():
     list(ThreadPoolExecutor().map(lambda r: r.incr("n/1"), [connect(), connect(), connect()]))
-    assert False
-""", "--levels=ap-local", code=5)
-    assert_answer(run, "cp", ap="no_evidence")
+def test_after(): assert False
+""", "--levels=ap-local")
+    assert_equal(run.json["decision"]["commands"], ["capstan serve --mode=ap"])
+
+
+@case(sample=lambda: False)
+def a_test_that_misses_the_write_of_another_node_is_not_marked_as_one_node():
+    # The second connection uses the lagging node, so its write is everywhere when it returns.
+    run = suite("""
+import os, redis
+def connect(): return redis.from_url(os.environ["REDIS_URL"])
+def test_two_connections():
+    reader, writer = connect(), connect()
+    reader.ping(); writer.set("k", 1); assert reader.get("k")
+    assert not any(writer.get(key) for key in "abc")
+""", "--levels=cp-local")
+    assert_equal(first_run(run, "cp_local", "lag")["result"], "passed")
+    assert_equal(run.json["tests"][0]["column_on_one_node"], None)
 
 
 @case
@@ -267,6 +298,8 @@ def an_unusable_junit_report_is_named():
                             "r get k; echo '<testsuite' >r.xml": "r.xml: invalid XML in line 1",
                             "r get k; echo '<a/>' >r.xml": "the root element is <a>"}.items():
         assert message in (text := shell(script, "--program-junit=r.xml", code=2).text), text
+    text = shell("r get k; false", "--program-junit=r.xml", code=1).text
+    assert "wrote no report to r.xml" in " ".join(text.split()), text
 
 
 @case

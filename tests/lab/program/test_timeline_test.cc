@@ -2,6 +2,9 @@
 
 #include <doctest/doctest.h>
 
+#include <algorithm>
+#include <vector>
+
 #include "core/util/random.h"
 
 namespace capstan::lab {
@@ -54,6 +57,18 @@ TEST_CASE("test timeline: at least 95 % of the requests are assigned to their ow
     }
     CAPTURE(resolution);
     CHECK(100 * right >= 95 * all);
+  }
+}
+
+TEST_CASE("test timeline: the test of a request is always among the possible ones") {
+  for (std::uint64_t seed = 1; seed <= 50; ++seed) {
+    const GeneratedSuite suite(seed, seed % 2 == 0 ? kMillisecond : 10 * kMillisecond);
+    const PossibleTests possible(suite.tests, suite.end);
+    for (std::size_t i = 0; i < suite.requests.size(); ++i) {
+      const std::vector<std::size_t> tests = possible.of(suite.requests[i]);
+      CHECK(std::ranges::count(tests, suite.owners[i]) == 1);
+      CHECK(tests.size() < suite.tests.size());
+    }
   }
 }
 
