@@ -125,6 +125,10 @@ class MeteredStore final : public DataStore {
     charge_expiry(key, 0);
     store_.remove_later(key);
   }
+  void clear(const std::string& key) override {
+    require(budget_.write(key.size()));
+    store_.clear(key);
+  }
 
   void charge_work(std::size_t bytes) const override { require(budget_.read(bytes)); }
   void charge_memory(std::size_t bytes) const override { require(budget_.hold(bytes)); }

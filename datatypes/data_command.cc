@@ -147,10 +147,14 @@ DataResult setrange(DataStore& store, const Args& args) {
 
 DataResult getdel(DataStore& store, const Args& args) {
   std::optional<std::string> value = store.get(args[1]);
-  if (!value) return has_collection(store, args[1]) ? not_a_string(store, args[1]) : DataResult();
-  stay(store, args[1]);
-  store.drop(args[1]);
-  return {*std::move(value)};
+  if (!value && has_collection(store, args[1])) return not_a_string(store, args[1]);
+  if (store.context().clears_keys()) {
+    store.clear(args[1]);
+  } else if (value) {
+    stay(store, args[1]);
+    store.drop(args[1]);
+  }
+  return optional(std::move(value));
 }
 
 DataResult msetnx(DataStore& store, const Args& args) {
@@ -177,7 +181,7 @@ DataResult del(DataStore& store, const Args& args) {
 // has to be asked again, with a list that holds that number.
 DataResult del_some(DataStore& store, const Args& args) {
   if ((store.context().decides() && !store.context().legacy_rules()) ||
-      store.context().defers_removal())
+      store.context().defers_removal() || store.context().clears_keys())
     return del(store, args);
   std::size_t gone = 0, left = kRowsAtOnce;
   for (const std::string& key : std::span(args).subspan(1)) {

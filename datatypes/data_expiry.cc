@@ -188,6 +188,8 @@ DataResult set(DataStore& store, const Args& args) {
     if (!store.context().legacy_rules() && std::exchange(keeps_moment, false))
       moment = moment_of(store, key);
     remove_key(store, key);
+  } else if (!old || !keeps_moment) {
+    supersede_key(store, key);
   }
   if (keeps_moment) {
     put_keeping_moment(store, key, args[2]);
@@ -204,7 +206,10 @@ DataResult pexpire(DataStore& store, const Args& args) {
   const auto moment = deadline_of(store, args[2], args[0] == "pexpireat");
   if (!moment) return no_such_time();
   if (args.size() > 3 && !store.context().decides()) return cannot_decide();
-  if (!store.has(key) && !has_collection(store, key)) return number(0);
+  if (!store.has(key) && !has_collection(store, key)) {
+    if (*moment <= store.context().earliest_now()) supersede_key(store, key);
+    return number(0);
+  }
   const auto old = moment_of(store, key);
   for (std::size_t i = 3; i < args.size(); ++i) {
     // Without a moment a key lives longest.

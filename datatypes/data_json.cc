@@ -7,8 +7,10 @@
 #include <utility>
 
 #include "core/util/coding.h"
+#include "datatypes/data_expiry.h"
 #include "datatypes/json_format.h"
 #include "datatypes/json_path.h"
+#include "datatypes/key_removal.h"
 
 namespace capstan::data {
 namespace {
@@ -330,6 +332,11 @@ DataResult written(DataStore& store, const Args& args, bool merges) {
   }
   if ((if_absent || if_there) && document.has(place->name) != if_there) return {};
   if (!document.has_room(place->name, *value)) return too_large();
+  if (!merges && place->around.empty() && store.context().clears_keys()) {
+    const std::optional<std::int64_t> deadline = moment_of(store, args[1]);
+    store.clear(args[1]);
+    if (deadline) store.set_moment(args[1], *deadline);
+  }
   document.settle(place->around);
   document.stand(place->around);
   if (merges) {
@@ -406,6 +413,9 @@ DataResult json_del(DataStore& store, const Args& args) {
   Document document(store, args[1]);
   if (!document.usable()) return wrong_type();
   if (!place->in_array.empty()) return in_an_array();
+  if (place->around.empty() && store.context().clears_keys()) {
+    return number(remove_key(store, args[1]) ? 1 : 0);
+  }
   document.settle(place->around);
   if (!document.has(place->name)) return number(0);
   document.stand(place->around);

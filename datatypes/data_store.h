@@ -16,6 +16,7 @@
 #include <string_view>
 
 #include "core/storage/table.h"
+#include "core/util/check.h"
 #include "crdt/amount.h"
 #include "crdt/sequence.h"
 
@@ -33,6 +34,8 @@ class DataContext {
   virtual bool merges_floats() const { return false; }
   // Whether DataStore::remove_later() can be used.
   virtual bool defers_removal() const { return false; }
+  // Whether DataStore::clear() can be used.
+  virtual bool clears_keys() const { return false; }
   // True for a Raft command that a member with release 0.1.0 may apply. Its effects must be those
   // of that release.
   virtual bool legacy_rules() const { return false; }
@@ -52,7 +55,8 @@ class DataContext {
 
   // A name that only the next write has.
   virtual std::string unique_name() const = 0;
-  // The author of the next write, for a list position.
+  // The author of the next write, for a list position. Its counter must rise with each element,
+  // also within one command, or concurrent pushes interleave.
   virtual sequence::Author next_author() const { return {unique_name()}; }
 
   // The holder of this replica's rights in bounded counters (datatypes/data_bounded.h). It is empty
@@ -120,6 +124,9 @@ class DataStore {
   virtual void reclaim(const std::string& name) = 0;
   // Hides a key at once and erases its rows afterwards.
   virtual void remove_later(const std::string& key) = 0;
+  // Deletes a whole key in one write, with its TTL and its expired contents (crdt/key/key.h). This
+  // must precede the command's other writes to the key.
+  virtual void clear(const std::string& key) = 0;
 
   // A command charges only the time and memory that it needs beyond the rows that it reads.
   virtual void charge_work(std::size_t bytes) const = 0;
@@ -150,6 +157,7 @@ class EngineStore : public DataStore, public DataContext {
   void drop(const std::string& name) override { erase(name); }
   void reclaim(const std::string& name) override { end(name); }
   void remove_later(const std::string& /*key*/) override {}
+  void clear(const std::string& /*key*/) override { CAPSTAN_ASSERT(false); }
 
   void charge_work(std::size_t /*bytes*/) const override {}
   void charge_memory(std::size_t /*bytes*/) const override {}

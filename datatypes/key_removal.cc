@@ -47,6 +47,11 @@ void release_generation(DataStore& store, const std::string& key) {
 bool remove_key(DataStore& store, const std::string& key, RemovalCause cause,
                 std::size_t& allowance) {
   const bool expired = cause == RemovalCause::kExpiry;
+  if (!expired && store.context().clears_keys()) {
+    const bool existed = store.has(key) || has_collection(store, key);
+    store.clear(key);
+    return existed;
+  }
   const auto erase = [&](const std::string& row) { expired ? store.end(row) : store.drop(row); };
   if (!expired && store.context().defers_removal()) {
     if (has_ended(store, key)) return false;
@@ -101,6 +106,10 @@ bool remove_key(DataStore& store, const std::string& key, RemovalCause cause,
 bool remove_key(DataStore& store, const std::string& key, RemovalCause cause) {
   std::size_t allowance = kInlineRemovalRows;
   return remove_key(store, key, cause, allowance);
+}
+
+void supersede_key(DataStore& store, const std::string& key) {
+  if (store.context().clears_keys()) store.clear(key);
 }
 
 void clear_metadata_if_empty(DataStore& store, const std::string& key, bool may_have_ttl) {

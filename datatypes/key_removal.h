@@ -29,6 +29,11 @@ bool remove_key(DataStore& store, const std::string& key, RemovalCause cause,
 bool remove_key(DataStore& store, const std::string& key,
                 RemovalCause cause = RemovalCause::kCommand);
 
+// A command calls this after its last check if it deletes or replaces whatever the key holds, also
+// if the key looks absent. Its delete then wins over a renewal that this replica has missed. A
+// store that erases rows one by one ignores the call. remove_key() includes it.
+void supersede_key(DataStore& store, const std::string& key);
+
 // Erases the expiry time and the generation of a key that no longer has any contents.
 void clear_metadata_if_empty(DataStore& store, const std::string& key, bool may_have_ttl);
 

@@ -71,8 +71,8 @@ capstan_test_program(app_tests LINK ${all} ${doctest} FILES app/*.cc
   LOCAL python_test:walk_with_etcd3)
 capstan_test_program(lab_tests LINK ${all} ${doctest} FILES lab/*.cc)
 capstan_test_program(sim_tests LINK ${all} capstan_simulator ${doctest} FILES sim/*_test.cc)
-capstan_test_program(laws_tests LINK ${all} capstan_simulator capstan_test_fakes ${doctest}
-  FILES laws/*.cc)
+capstan_test_program(laws_tests LINK ${all} capstan_simulator capstan_ap_harness capstan_test_fakes
+  ${doctest} FILES laws/*.cc)
 capstan_test_program(clients_tests LINK ${all} capstan_test_fakes ${doctest} FILES clients/*.cc)
 capstan_test_program(model_tests LINK ${core} capstan_model ${doctest} FILES model/*_test.cc)
 capstan_test_program(tidy_tests LINK ${core} ${doctest} FILES tidy/*.cc)

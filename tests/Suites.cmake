@@ -110,7 +110,7 @@ set(durations
 # Files with long seeded loops. NAME runs a fifth of the iterations, and NAME_all runs all of them.
 set(sampled ap/engine/renewal ap/replica/expiry_model ap/replica/schedule lab/run/virtual
   lab/search/orders net/door/door_mutation sim/sim sim/timed)
-list(APPEND sampled crdt/key/histories node/startup/store_plan)
+list(APPEND sampled ap/key/stored_key crdt/key/histories node/startup/store_plan)
 # These sample less than a fifth.
 list(APPEND sampled laws/refusal laws/sequential)
 # Files that run up to ten nodes under load.

@@ -65,11 +65,16 @@ bool KeyCell::exists(const DotSpans& visible) const {
 }
 
 CellContents KeyCell::read(const DotSpans& visible) const {
-  CellContents contents;
+  CellContents contents = read_counter(visible);
   if (reg.is_shown(visible)) {
     CAPSTAN_ASSERT(reg.value || key_mutants::freed_value_not_fetched);
     contents.value = reg.value;
   }
+  return contents;
+}
+
+CellContents KeyCell::read_counter(const DotSpans& visible) const {
+  CellContents contents;
   for (const KeySlot& slot : slots) {
     const Sequence floor = slot.floor(visible);
     if (floor == slot.last) continue;

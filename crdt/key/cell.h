@@ -85,6 +85,7 @@ struct KeyCell {
   bool empty() const { return !reg.tag.dot && slots.empty(); }
   bool exists(const DotSpans& visible) const;
   CellContents read(const DotSpans& visible) const;
+  CellContents read_counter(const DotSpans& visible) const;  // without the value
   const KeySlot* find(const Actor& actor) const;
   // Whether `vector` covers every write that has changed the cell.
   bool is_covered_by(const VersionVector& vector) const;

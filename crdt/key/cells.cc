@@ -57,4 +57,9 @@ CellSummary CellMap::summary() const {
   return all;
 }
 
+std::size_t CellMap::count(const DotSpans& visible) const {
+  return static_cast<std::size_t>(std::ranges::count_if(
+      cells_, [&](const auto& entry) { return entry.second.exists(visible); }));
+}
+
 }  // namespace capstan

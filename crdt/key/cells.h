@@ -7,6 +7,7 @@
 // Invariant: no stored cell is empty.
 #pragma once
 
+#include <cstddef>
 #include <functional>
 #include <map>
 #include <string>
@@ -46,6 +47,8 @@ class KeyCells {
   // Visits at least the cells from `first` on that the filter accepts, in ascending order.
   virtual void scan(std::string_view first, const Filter& filter, const Visitor& visit) const = 0;
   virtual CellSummary summary() const = 0;
+  // The number of cells that exist if these writes are visible.
+  virtual std::size_t count(const DotSpans& visible) const = 0;
 };
 
 class CellMap final : public KeyCells {
@@ -54,10 +57,10 @@ class CellMap final : public KeyCells {
   void set(std::string_view element, KeyCell cell) override;
   void scan(std::string_view first, const Filter& filter, const Visitor& visit) const override;
   CellSummary summary() const override;
+  std::size_t count(const DotSpans& visible) const override;
 
   auto begin() const { return cells_.begin(); }
   auto end() const { return cells_.end(); }
-  auto lower_bound(std::string_view element) const { return cells_.lower_bound(element); }
   std::size_t size() const { return cells_.size(); }
   friend bool operator==(const CellMap& a, const CellMap& b) { return a.cells_ == b.cells_; }
 

@@ -134,17 +134,6 @@ KeyView::KeyView(const KeyHead& head, const KeyCells& cells)
   }
 }
 
-bool KeyView::exists() const {
-  bool found = false;
-  cells_.scan(
-      {}, [&](const CellSummary& some) { return some.live.intersects(visible_); },
-      [&](std::string_view /*element*/, const KeyCell& cell) {
-        found = cell.exists(visible_);
-        return !found;
-      });
-  return found;
-}
-
 bool ReplicatedKey::settle(const Dot& dot, KeyClock clock) {
   KeyHead head = settled_head(verified_root(head_, cells_, clock), dot, clock);
   if (head == head_) return false;
@@ -205,8 +194,9 @@ void ReplicatedKey::join_cells(const Arrival& arrival, KeyLosses& losses) {
   const std::vector<Dot> needed = edges();
   CellChanges changes;
   const auto join = [&](std::string_view element, const KeyCell& ours, const KeyCell& other) {
+    if (!is_whole && other.empty()) return losses.compare(element, ours, other, ours);
     KeyCell cell = ours;
-    if (is_whole || !other.empty()) cell.join(other, arrival.we_saw, arrival.they_saw);
+    cell.join(other, arrival.we_saw, arrival.they_saw);
     losses.compare(element, ours, other, cell);
     cell.compact(needed);
     const Dot& write = cell.reg.tag.dot;

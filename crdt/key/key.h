@@ -73,7 +73,7 @@ class KeyView {
   // Ignores an expiry that is due.
   KeyView(const KeyHead& head, const KeyCells& cells);
 
-  bool exists() const;
+  bool exists() const { return cells_.count(visible_) > 0; }
   CellContents read(std::string_view element) const { return cells_.get(element).read(visible_); }
   const DotSpans& visible() const { return visible_; }
   std::int64_t deadline() const { return deadline_; }

@@ -5,7 +5,9 @@
 #include <cstddef>
 #include <initializer_list>
 
+#include "ap/key/mutants.h"
 #include "crdt/key/mutants.h"
+#include "tests/ap/key/paged_replicas.h"
 #include "tests/crdt/key/scenarios.h"
 
 namespace capstan::key_test {
@@ -42,6 +44,15 @@ TEST_CASE("mutants: every broken rule of an AP key is caught") {
     CAPTURE(++position);
     *mutant = true;
     CHECK(std::ranges::any_of(scenarios(), fails));
+    *mutant = false;
+  }
+}
+
+TEST_CASE("mutants: every broken rule of a key's pages is caught") {
+  for (bool* mutant :
+       {&key_mutants::mixed_page_not_recounted, &key_mutants::restored_cells_uncounted}) {
+    *mutant = true;
+    CHECK(ap::test::renewal_restores_part_of_a_page() != "");
     *mutant = false;
   }
 }

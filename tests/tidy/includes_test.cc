@@ -32,6 +32,7 @@ const std::map<std::string, Names> kMayInclude = {
     {"cp/state", {"cp/raft", "engine"}},
     {"cp/engine", {"cp/state"}},
     {"ap/wire", {"crdt", "core/storage", "core/api"}},
+    {"ap/key", {"ap/wire", "crdt/key"}},
     {"ap/replica", {"ap/wire", "engine"}},
     {"ap/gossip", {"ap/replica"}},
     {"ap/engine", {"ap/gossip"}},

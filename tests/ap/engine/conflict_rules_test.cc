@@ -4,57 +4,15 @@
 #include <algorithm>
 #include <cstddef>
 #include <cstdint>
-#include <fstream>
 #include <set>
 #include <string>
 #include <utility>
 #include <vector>
 
-#include "tests/ap/engine/redis_text.h"
-#include "tests/support/checkout/source_dir.h"
+#include "tests/ap/engine/conflict_rules.h"
 
 namespace capstan::ap::test {
 namespace {
-
-struct ConflictRule {
-  std::string line, before, a, b, read, a_earlier, b_earlier;
-};
-
-std::vector<ConflictRule> documented_rules() {
-  std::ifstream page(capstan::test::source_dir() + "/tests/ap/engine/conflict_rules.md");
-  std::string line;
-  while (std::getline(page, line) && !line.starts_with("| Type | Before | A | B |")) continue;
-  std::getline(page, line);
-  std::vector<ConflictRule> rules;
-  while (std::getline(page, line) && line.starts_with('|')) {
-    std::erase(line, '`');
-    const std::vector<std::string> cells = split_text(line, '|');
-    REQUIRE(cells.size() == 8);
-    rules.push_back({line, cells[2], cells[3], cells[4], cells[5], cells[6], cells[7]});
-  }
-  return rules;
-}
-
-// Leaves out what differs between runs or nodes, as the page says.
-std::string read_as_documented(EngineWorld& world, std::size_t node, const std::string& commands) {
-  std::string joined;
-  for (const std::string& command : split_text(commands, ';')) {
-    std::string text = redis(world, node, command.starts_with("TTL") ? "P" + command : command);
-    if (command.starts_with("TTL") && std::stoll(text) > 0) {
-      text = std::to_string((std::stoll(text) + 99'999) / 100'000 * 100);
-    } else if (command.starts_with("BOUNDED.GET")) {
-      text = split_text(text, ' ').front();
-    } else if (command.starts_with("MV.GET")) {
-      const std::vector<std::string> words = split_text(text, ' ');
-      text.clear();
-      for (const std::string& value : std::set(words.begin() + 1, words.end())) {
-        text += (text.empty() ? "" : " ") + value;
-      }
-    }
-    joined += (joined.empty() ? "" : "; ") + text;
-  }
-  return joined;
-}
 
 // A write's status is the first one that any node records for it.
 WriteFate status_in_ledgers(EngineWorld& world, const Dot& dot) {
@@ -94,7 +52,8 @@ void check_rule(const ConflictRule& rule, bool a_earlier,
     CAPTURE(ticks);
     world.run(ticks);
     for (std::size_t node = 0; node < 3; ++node) {
-      const std::string got = read_as_documented(world, node, rule.read);
+      const std::string got = read_as_documented(
+          rule.read, [&](const std::string& command) { return redis(world, node, command); });
       INFO("got ", got);
       CHECK((" or " + expected + " or ").contains(" or " + got + " or "));
     }

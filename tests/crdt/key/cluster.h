@@ -10,23 +10,10 @@
 #include <string>
 #include <vector>
 
-#include "crdt/key/key.h"
+#include "tests/crdt/key/memory_key.h"
 #include "tests/crdt/key/oracle.h"
 
 namespace capstan::key_test {
-
-// A key that owns its parts.
-struct MemoryKey {
-  KeyState state;
-  KeyUpkeep upkeep;
-
-  ReplicatedKey open() { return {state.head, state.cells, upkeep}; }
-  KeyView view(KeyClock clock) const { return {state.head, state.cells, clock}; }
-  KeyState delta_for(const VersionVector& vector) const {
-    return key_delta(state.head, state.cells, vector);
-  }
-  bool empty() const { return state == KeyState(); }
-};
 
 class Cluster {
  public:

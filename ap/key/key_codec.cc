@@ -1,0 +1,352 @@
+// The layout of an AP key (notation: core/util/coding.h). A list is a v count and its entries. A
+// position that cannot exceed `last` is stored as v (last - position).
+//
+//   bytes    = list of actors as in ap/wire/packed.cc, parts
+//   message  = v is whole, head, cells
+//   actor    = v position in the list of actors
+//   dot      = v sequence, [unless 0: actor]
+//   spans    = list of (dot of the last write, position before the first)
+//   head     = list of (dot of the last write, expired, cleared, counted),
+//              list of (dot, zigzag v deadline, zigzag v lease, dot of the string, held spans,
+//              list of expired dots)
+//   cells    = list of (b element, cell)
+//   cell     = u8 flags (1 register, 2 tombstone, 4 value, 8 is its own origin, 16 other origin,
+//              32 slots), [flag 1: zigzag v HLC difference, dot], [flag 16: dot], [flag 4: b
+//              value], [flag 32: list of slots]
+//   slot     = dot of the last increment, begun, u8 flags (1 all removed, 2 partly removed, 4 no
+//              integer, 8 totals), [flag 2: removed], [flag 4: u8 kind, kind_at],
+//              [flag 8: list of (position, amount)]
+//   amount   = v 0 and zigzag v integer, or b decimal text
+#include "ap/key/key_codec.h"
+
+#include <algorithm>
+#include <functional>
+#include <optional>
+#include <utility>
+
+#include "ap/wire/packed.h"
+#include "ap/wire/packed_parts.h"
+
+namespace capstan::ap {
+namespace {
+
+struct CellFlag {
+  static constexpr std::uint8_t kRegister = 1, kTombstone = 2, kValue = 4, kOwnOrigin = 8,
+                                kOtherOrigin = 16, kSlots = 32, kAll = 63;
+};
+struct SlotFlag {
+  static constexpr std::uint8_t kAllRemoved = 1, kPartlyRemoved = 2, kKind = 4, kTotals = 8,
+                                kAll = 15;
+};
+
+bool strictly_ascends(const auto& range, const auto& projection) {
+  return std::ranges::adjacent_find(range, std::ranges::greater_equal(), projection) == range.end();
+}
+
+}  // namespace
+
+std::string KeyWriter::finish() const {
+  std::string out;
+  out.reserve(body_.size() + 1 + actors_.size() * 16);
+  put_varint(out, actors_.size());
+  for (const Actor& one : actors_) put_actor(out, one);
+  out.append(body_);
+  return out;
+}
+
+void KeyWriter::actor(const Actor& actor) {
+  const auto at = std::ranges::find(actors_, actor);
+  number(static_cast<std::uint64_t>(at - actors_.begin()));
+  if (at == actors_.end()) actors_.push_back(actor);
+}
+
+void KeyWriter::dot(const Dot& dot) {
+  number(dot.sequence.value);
+  if (dot.sequence) actor(dot.actor);
+}
+
+void KeyWriter::vector(const VersionVector& vector) {
+  number(vector.entries().size());
+  for (const auto& [actor, last] : vector.entries()) dot({actor, last});
+}
+
+void KeyWriter::spans(const DotSpans& spans) {
+  number(spans.size());
+  for (const DotSpan& span : spans) {
+    dot({span.actor, span.last});
+    number(span.last.value - span.after.value);
+  }
+}
+
+void KeyWriter::head(const KeyHead& head) {
+  number(head.writers().size());
+  for (const KeyHead::Writer& one : head.writers()) {
+    dot({one.actor, one.last});
+    for (const Sequence at : {one.expired, one.cleared, one.counted}) {
+      number(one.last.value - at.value);
+    }
+  }
+  number(head.ttls().size());
+  for (const KeyTtl& ttl : head.ttls()) {
+    dot(ttl.dot);
+    number(zigzag(ttl.deadline));
+    number(zigzag(ttl.lease));
+    dot(ttl.string);
+    spans(ttl.held);
+    vector(ttl.expires);
+  }
+}
+
+void KeyWriter::upkeep(const KeyUpkeep& upkeep) {
+  vector(upkeep.freed);
+  number(upkeep.snapshot ? 1 : 0);
+  if (!upkeep.snapshot) return;
+  vector(upkeep.snapshot->seen);
+  vector(upkeep.snapshot->cleared);
+  vector(upkeep.snapshot->hidden);
+}
+
+void KeyWriter::summary(const CellSummary& summary) {
+  spans(summary.writes);
+  spans(summary.live);
+  spans(summary.tombstones);
+}
+
+void KeyWriter::cells(const CellMap& cells) {
+  number(cells.size());
+  for (const auto& [element, one] : cells) {
+    bytes(element);
+    cell(one);
+  }
+}
+
+void KeyWriter::cell(const KeyCell& cell) {
+  const KeyRegister& reg = cell.reg;
+  std::uint8_t flags = cell.slots.empty() ? 0 : CellFlag::kSlots;
+  if (reg.tag.dot) flags |= CellFlag::kRegister;
+  if (reg.deletes) flags |= CellFlag::kTombstone;
+  if (reg.value) flags |= CellFlag::kValue;
+  if (reg.origin)
+    flags |= reg.origin == reg.tag.dot ? CellFlag::kOwnOrigin : CellFlag::kOtherOrigin;
+  put_u8(body_, flags);
+  if (reg.tag.dot) {
+    const Stamp previous = std::exchange(last_stamp_, reg.tag.stamp);
+    number(zigzag(static_cast<std::int64_t>(reg.tag.stamp.value - previous.value)));
+    dot(reg.tag.dot);
+  }
+  if ((flags & CellFlag::kOtherOrigin) != 0) dot(reg.origin);
+  if (reg.value) bytes(*reg.value);
+  if (cell.slots.empty()) return;
+  number(cell.slots.size());
+  for (const KeySlot& one : cell.slots) slot(one);
+}
+
+void KeyWriter::slot(const KeySlot& slot) {
+  const auto position = [&](Sequence at) { number(slot.last.value - at.value); };
+  dot(slot.dot());
+  position(slot.begun);
+  std::uint8_t flags = slot.totals.empty() ? 0 : SlotFlag::kTotals;
+  if (slot.removed) flags |= slot.is_removed() ? SlotFlag::kAllRemoved : SlotFlag::kPartlyRemoved;
+  if (slot.kind_at) flags |= SlotFlag::kKind;
+  put_u8(body_, flags);
+  if ((flags & SlotFlag::kPartlyRemoved) != 0) position(slot.removed);
+  if (slot.kind_at) {
+    put_u8(body_, std::to_underlying(slot.kind));
+    position(slot.kind_at);
+  }
+  if (slot.totals.empty()) return;
+  number(slot.totals.size());
+  for (const auto& [at, sum] : slot.totals) {
+    position(at);
+    const std::optional<std::int64_t> narrow = sum.narrow();
+    bytes(narrow ? "" : sum.text());
+    if (narrow) number(zigzag(*narrow));
+  }
+}
+
+KeyReader::KeyReader(ByteView bytes) : in_(bytes) {
+  for (std::uint64_t left = count(); left > 0 && in_.ok(); --left) {
+    actors_.push_back(read_actor(in_));
+  }
+}
+
+void KeyReader::require(bool holds) {
+  if (!holds) in_.reject();
+}
+
+std::uint64_t KeyReader::count() {
+  const std::uint64_t entries = number();
+  require(entries <= in_.left());
+  return in_.ok() ? entries : 0;
+}
+
+Sequence KeyReader::sequence() {
+  const std::uint64_t value = number();
+  require(value <= kSequenceMax);
+  return {value};
+}
+
+Sequence KeyReader::before(Sequence last) {
+  const std::uint64_t distance = number();
+  require(distance <= last.value);
+  return {last.value - std::min(distance, last.value)};
+}
+
+Actor KeyReader::actor() {
+  const std::uint64_t at = number();
+  require(at < actors_.size());
+  return in_.ok() ? actors_[at] : Actor();
+}
+
+Dot KeyReader::dot() {
+  const Sequence last = sequence();
+  return last ? Dot{actor(), last} : Dot();
+}
+
+VersionVector KeyReader::vector() {
+  VersionVector all;
+  for (std::uint64_t left = count(); left > 0 && in_.ok(); --left) {
+    const Dot last = dot();
+    require(last && (all.empty() || all.entries().back().first < last.actor));
+    all.raise(last.actor, last.sequence);
+  }
+  return all;
+}
+
+DotSpans KeyReader::spans() {
+  DotSpans all;
+  Dot previous;
+  for (std::uint64_t left = count(); left > 0 && in_.ok(); --left) {
+    const Dot last = dot();
+    const DotSpan span{last.actor, before(last.sequence), last.sequence};
+    require(!span.empty() && (!previous || previous < Dot{span.actor, span.after}));
+    all.add(span);
+    previous = last;
+  }
+  return all;
+}
+
+KeyHead KeyReader::head() {
+  std::vector<KeyHead::Writer> writers;
+  for (std::uint64_t left = count(); left > 0 && in_.ok(); --left) {
+    const auto [actor, last] = dot();
+    require(static_cast<bool>(last));
+    writers.push_back({actor, last, before(last), before(last), before(last)});
+  }
+  std::vector<KeyTtl> ttls;
+  for (std::uint64_t left = count(); left > 0 && in_.ok(); --left) {
+    ttls.push_back({dot(), unzigzag(number()), unzigzag(number()), dot(), spans(), vector()});
+  }
+  require(strictly_ascends(writers, &KeyHead::Writer::actor) &&
+          strictly_ascends(ttls, &KeyTtl::dot));
+  if (!in_.ok()) return {};
+  KeyHead head(std::move(writers), std::move(ttls));
+  for (const KeyTtl& ttl : head.ttls()) {
+    require(ttl.dot && ttl.dot.sequence <= head.writer(ttl.dot.actor).last);
+  }
+  return head;
+}
+
+KeyUpkeep KeyReader::upkeep() {
+  KeyUpkeep upkeep{vector(), {}};
+  if (read_flag(in_)) upkeep.snapshot = {vector(), vector(), vector()};
+  return upkeep;
+}
+
+CellSummary KeyReader::summary() { return {spans(), spans(), spans()}; }
+
+CellMap KeyReader::cells() {
+  CellMap all;
+  ByteView previous;
+  for (std::uint64_t left = count(); left > 0 && in_.ok(); --left) {
+    const ByteView element = bytes();
+    require(element.size() <= kRowNameBytesMax && (all.size() == 0 || previous < element));
+    all.set(element, cell());
+    previous = element;
+  }
+  return all;
+}
+
+KeyCell KeyReader::cell() {
+  KeyCell cell;
+  KeyRegister& reg = cell.reg;
+  const std::uint8_t flags = read_flags(in_, CellFlag::kAll);
+  const auto has = [flags](std::uint8_t flag) { return (flags & flag) != 0; };
+  if (has(CellFlag::kRegister)) {
+    last_stamp_.value += static_cast<std::uint64_t>(unzigzag(number()));
+    reg.tag = {last_stamp_, dot()};
+    require(reg.tag.dot && last_stamp_.value < kStampMax);
+    reg.deletes = has(CellFlag::kTombstone);
+    if (has(CellFlag::kOwnOrigin)) reg.origin = reg.tag.dot;
+    if (has(CellFlag::kOtherOrigin)) reg.origin = dot();
+    if (has(CellFlag::kValue)) reg.value = bytes();
+    require(!reg.deletes || !reg.value);
+  } else {
+    require(flags == CellFlag::kSlots);
+  }
+  for (std::uint64_t left = has(CellFlag::kSlots) ? count() : 0; left > 0 && in_.ok(); --left) {
+    cell.slots.push_back(slot());
+  }
+  require(!cell.empty() && strictly_ascends(cell.slots, &KeySlot::actor));
+  return cell;
+}
+
+KeySlot KeyReader::slot() {
+  const auto [actor, last] = dot();
+  KeySlot slot{actor, before(last), last};
+  const std::uint8_t flags = read_flags(in_, SlotFlag::kAll);
+  const auto has = [flags](std::uint8_t flag) { return (flags & flag) != 0; };
+  if (has(SlotFlag::kAllRemoved)) slot.removed = last;
+  if (has(SlotFlag::kPartlyRemoved)) slot.removed = before(last);
+  if (has(SlotFlag::kKind)) {
+    slot.kind = read_enum(in_, CounterKind::kScore);
+    slot.kind_at = before(last);
+    require(slot.kind_at && slot.kind != CounterKind::kInteger);
+  }
+  for (std::uint64_t left = has(SlotFlag::kTotals) ? count() : 0; left > 0 && in_.ok(); --left) {
+    slot.totals.push_back({before(last), amount()});
+  }
+  require(slot.begun && strictly_ascends(slot.totals, &KeySlot::Total::at));
+  return slot;
+}
+
+Amount KeyReader::amount() {
+  constexpr std::size_t kTextBytesMax = 8192;  // the largest long double has 4,933 digits
+  const ByteView text = bytes();
+  if (text.empty()) return unzigzag(number());
+  std::optional<Amount> wide = Amount::parse(text);
+  require(wide && text.size() <= kTextBytesMax);
+  return std::move(wide).value_or(Amount());
+}
+
+std::size_t encoded_bytes(ByteView element, const KeyCell& cell) {
+  constexpr std::size_t kRegisterBytes = 10, kSlotBytes = 7, kTotalBytes = 4;
+  std::size_t bytes = 2 + element.size() + (cell.reg.tag.dot ? kRegisterBytes : 0);
+  if (cell.reg.value) bytes += cell.reg.value->size();
+  for (const KeySlot& slot : cell.slots) {
+    bytes += kSlotBytes;
+    for (const KeySlot::Total& total : slot.totals) bytes += kTotalBytes + total.sum.wide_bytes();
+  }
+  return bytes;
+}
+
+std::string pack_key(const KeyState& state) {
+  KeyWriter out;
+  out.number(state.is_whole ? 1 : 0);
+  out.head(state.head);
+  out.cells(state.cells);
+  return out.finish();
+}
+
+Result<KeyState> unpack_key(ByteView bytes) {
+  KeyReader in(bytes);
+  const std::uint64_t is_whole = in.number();
+  KeyState state{in.head(), in.cells(), is_whole == 1};
+  if (!in.done() || is_whole > 1) return fail(ErrorCode::kMalformed, "key state");
+  if (!DotSpans(state.head.seen()).contains(state.cells.summary().writes)) {
+    return fail(ErrorCode::kMalformed, "key state with a write that its head lacks");
+  }
+  return state;
+}
+
+}  // namespace capstan::ap

@@ -1,0 +1,14 @@
+// Mutants of the pages of an AP key; see crdt/key/mutants.h.
+#pragma once
+
+namespace capstan::key_mutants {
+
+#ifdef CAPSTAN_MUTANTS
+inline bool mixed_page_not_recounted = false;
+inline bool restored_cells_uncounted = false;
+#else
+inline constexpr bool mixed_page_not_recounted = false;
+inline constexpr bool restored_cells_uncounted = false;
+#endif
+
+}  // namespace capstan::key_mutants
