@@ -1,8 +1,8 @@
 // The layout of an AP key (notation: core/util/coding.h). A list is a v count and its entries. A
 // position that cannot exceed `last` is stored as v (last - position).
 //
-//   bytes    = list of actors as in ap/wire/packed.cc, parts
-//   message  = v is whole, head, cells
+//   context  = v HLC, list of actors as in ap/wire/packed.cc
+//   message  = context, v is whole, head, cells
 //   actor    = v position in the list of actors
 //   dot      = v sequence, [unless 0: actor]
 //   spans    = list of (dot of the last write, position before the first)
@@ -45,19 +45,24 @@ bool strictly_ascends(const auto& range, const auto& projection) {
 
 }  // namespace
 
-std::string KeyWriter::finish() const {
-  std::string out;
-  out.reserve(body_.size() + 1 + actors_.size() * 16);
-  put_varint(out, actors_.size());
-  for (const Actor& one : actors_) put_actor(out, one);
-  out.append(body_);
-  return out;
+KeyContext KeyContext::read(Reader& in) {
+  KeyContext context{{}, {in.varint()}};
+  for (std::uint64_t left = in.varint(); left > 0 && in.ok(); --left) {
+    context.actors.push_back(read_actor(in));
+  }
+  return context;
+}
+
+void KeyContext::write(std::string& out) const {
+  put_varint(out, stamp.value);
+  put_varint(out, actors.size());
+  for (const Actor& one : actors) put_actor(out, one);
 }
 
 void KeyWriter::actor(const Actor& actor) {
-  const auto at = std::ranges::find(actors_, actor);
-  number(static_cast<std::uint64_t>(at - actors_.begin()));
-  if (at == actors_.end()) actors_.push_back(actor);
+  const auto at = std::ranges::find(context_.actors, actor);
+  number(static_cast<std::uint64_t>(at - context_.actors.begin()));
+  if (at == context_.actors.end()) context_.actors.push_back(actor);
 }
 
 void KeyWriter::dot(const Dot& dot) {
@@ -130,8 +135,8 @@ void KeyWriter::cell(const KeyCell& cell) {
     flags |= reg.origin == reg.tag.dot ? CellFlag::kOwnOrigin : CellFlag::kOtherOrigin;
   put_u8(body_, flags);
   if (reg.tag.dot) {
-    const Stamp previous = std::exchange(last_stamp_, reg.tag.stamp);
-    number(zigzag(static_cast<std::int64_t>(reg.tag.stamp.value - previous.value)));
+    if (context_.stamp == Stamp()) context_.stamp = reg.tag.stamp;
+    number(zigzag(static_cast<std::int64_t>(reg.tag.stamp.value - context_.stamp.value)));
     dot(reg.tag.dot);
   }
   if ((flags & CellFlag::kOtherOrigin) != 0) dot(reg.origin);
@@ -164,12 +169,6 @@ void KeyWriter::slot(const KeySlot& slot) {
   }
 }
 
-KeyReader::KeyReader(ByteView bytes) : in_(bytes) {
-  for (std::uint64_t left = count(); left > 0 && in_.ok(); --left) {
-    actors_.push_back(read_actor(in_));
-  }
-}
-
 void KeyReader::require(bool holds) {
   if (!holds) in_.reject();
 }
@@ -194,8 +193,8 @@ Sequence KeyReader::before(Sequence last) {
 
 Actor KeyReader::actor() {
   const std::uint64_t at = number();
-  require(at < actors_.size());
-  return in_.ok() ? actors_[at] : Actor();
+  require(at < context_.actors.size());
+  return in_.ok() ? context_.actors[at] : Actor();
 }
 
 Dot KeyReader::dot() {
@@ -273,9 +272,8 @@ KeyCell KeyReader::cell() {
   const std::uint8_t flags = read_flags(in_, CellFlag::kAll);
   const auto has = [flags](std::uint8_t flag) { return (flags & flag) != 0; };
   if (has(CellFlag::kRegister)) {
-    last_stamp_.value += static_cast<std::uint64_t>(unzigzag(number()));
-    reg.tag = {last_stamp_, dot()};
-    require(reg.tag.dot && last_stamp_.value < kStampMax);
+    reg.tag = {{context_.stamp.value + static_cast<std::uint64_t>(unzigzag(number()))}, dot()};
+    require(reg.tag.dot && reg.tag.stamp != Stamp() && reg.tag.stamp.value < kStampMax);
     reg.deletes = has(CellFlag::kTombstone);
     if (has(CellFlag::kOwnOrigin)) reg.origin = reg.tag.dot;
     if (has(CellFlag::kOtherOrigin)) reg.origin = dot();
@@ -319,30 +317,25 @@ Amount KeyReader::amount() {
   return std::move(wide).value_or(Amount());
 }
 
-std::size_t encoded_bytes(ByteView element, const KeyCell& cell) {
-  constexpr std::size_t kRegisterBytes = 10, kSlotBytes = 7, kTotalBytes = 4;
-  std::size_t bytes = 2 + element.size() + (cell.reg.tag.dot ? kRegisterBytes : 0);
-  if (cell.reg.value) bytes += cell.reg.value->size();
-  for (const KeySlot& slot : cell.slots) {
-    bytes += kSlotBytes;
-    for (const KeySlot::Total& total : slot.totals) bytes += kTotalBytes + total.sum.wide_bytes();
-  }
-  return bytes;
-}
-
 std::string pack_key(const KeyState& state) {
-  KeyWriter out;
+  KeyContext context;
+  std::string body, bytes;
+  KeyWriter out(body, context);
   out.number(state.is_whole ? 1 : 0);
   out.head(state.head);
   out.cells(state.cells);
-  return out.finish();
+  context.write(bytes);
+  bytes.append(body);
+  return bytes;
 }
 
 Result<KeyState> unpack_key(ByteView bytes) {
-  KeyReader in(bytes);
+  Reader message(bytes);
+  const KeyContext context = KeyContext::read(message);
+  KeyReader in(message.raw(message.left()), context);
   const std::uint64_t is_whole = in.number();
   KeyState state{in.head(), in.cells(), is_whole == 1};
-  if (!in.done() || is_whole > 1) return fail(ErrorCode::kMalformed, "key state");
+  if (!message.ok() || !in.done() || is_whole > 1) return fail(ErrorCode::kMalformed, "key state");
   if (!DotSpans(state.head.seen()).contains(state.cells.summary().writes)) {
     return fail(ErrorCode::kMalformed, "key state with a write that its head lacks");
   }

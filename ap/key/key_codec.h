@@ -1,14 +1,13 @@
 // The bytes of an AP key (crdt/key/key.h), for its rows and for messages. key_codec.cc has the
 // layout.
 //
-// A row or a message lists its actors once, and a dot names its actor by position. A timestamp is
-// stored as the difference to the previous one.
+// A row or a message starts with a context. A dot names its actor by its position there, and a
+// timestamp is the difference to the context's.
 //
 // Invariant: a reader trusts nothing. It returns sorted and consistent parts, or it rejects the
 // input and returns parts that the caller must discard.
 #pragma once
 
-#include <cstddef>
 #include <cstdint>
 #include <string>
 #include <vector>
@@ -19,41 +18,50 @@
 
 namespace capstan::ap {
 
+struct KeyContext {
+  std::vector<Actor> actors;
+  Stamp stamp;
+
+  static KeyContext read(Reader& in);
+  void write(std::string& out) const;
+};
+
+// Appends to `body`, and extends `context`.
 class KeyWriter {
  public:
+  KeyWriter(std::string& body, KeyContext& context) : body_(body), context_(context) {}
+
   void number(std::uint64_t value) { put_varint(body_, value); }
   void fixed(std::uint64_t value) { put_u64(body_, value); }
   void bytes(ByteView value) { put_bytes(body_, value); }
   void head(const KeyHead& head);
   void upkeep(const KeyUpkeep& upkeep);
+  void cell(const KeyCell& cell);
   void cells(const CellMap& cells);
   void summary(const CellSummary& summary);
-
-  std::string finish() const;
 
  private:
   void actor(const Actor& actor);
   void dot(const Dot& dot);
   void vector(const VersionVector& vector);
   void spans(const DotSpans& spans);
-  void cell(const KeyCell& cell);
   void slot(const KeySlot& slot);
 
-  std::string body_;
-  std::vector<Actor> actors_;
-  Stamp last_stamp_;
+  std::string& body_;
+  KeyContext& context_;
 };
 
-// The bytes must outlive the reader.
+// The arguments must outlive the reader.
 class KeyReader {
  public:
-  explicit KeyReader(ByteView bytes);
+  KeyReader(ByteView body, const KeyContext& context) : in_(body), context_(context) {}
 
   std::uint64_t number() { return in_.varint(); }
   std::uint64_t fixed() { return in_.u64(); }
   ByteView bytes() { return in_.bytes(); }
   KeyHead head();
   KeyUpkeep upkeep();
+  KeyCell cell();
   CellMap cells();
   CellSummary summary();
 
@@ -68,17 +76,12 @@ class KeyReader {
   Dot dot();
   VersionVector vector();
   DotSpans spans();
-  KeyCell cell();
   KeySlot slot();
   Amount amount();
 
   Reader in_;
-  std::vector<Actor> actors_;
-  Stamp last_stamp_;
+  const KeyContext& context_;
 };
-
-// An estimate of the bytes that KeyWriter::cells() takes for one cell.
-std::size_t encoded_bytes(ByteView element, const KeyCell& cell);
 
 std::string pack_key(const KeyState& state);
 // kMalformed.

@@ -1,17 +1,17 @@
-// The layout of the pages (notation and parts: ap/key/key_codec.cc).
+// The layout of the pages (notation and parts: ap/key/key_codec.cc and ap/key/page.h). An entry of
+// a leaf is an element and its cell. Any other entry is a lower bound and a subtree.
 //
-//   name  = prefix, v page number
-//   root  = v last page number, v has its own cell, node
-//   node  = v 0 and cells, or a list of children
-//   child = b lower bound, v page number, summary, live tally, v is mixed, [if so: shown tally]
-//   tally = v count, u64 hash
+//   name            = prefix, v page number
+//   header of root  = v last page number, v has its own cell, subtree
+//   subtree         = v page number, v height, summary, live tally, shown tally
+//   tally           = v count, [unless 0: u64 hash]
 //
 // The hash of a cell covers its element, the tag and value of a visible register, and the sum and
 // kind of its visible increments.
 #include "ap/key/key_pages.h"
 
 #include <algorithm>
-#include <span>
+#include <iterator>
 #include <utility>
 
 #include "ap/key/mutants.h"
@@ -21,6 +21,8 @@
 
 namespace capstan::ap {
 namespace {
+
+constexpr std::size_t kChildrenMin = 2;  // after a split, so that long names cannot split for ever
 
 CellTally tally_of_cell(ByteView element, const KeyCell& cell, const DotSpans& visible) {
   if (!cell.exists(visible)) return {};
@@ -37,16 +39,20 @@ CellTally tally_of_cell(ByteView element, const KeyCell& cell, const DotSpans& v
   return {1, hash};
 }
 
+CellSummary summary_of_cell(const KeyCell& cell) {
+  CellSummary summary;
+  summary.add(cell);
+  return summary;
+}
+
+bool is_mixed(const CellSummary& summary, const DotSpans& visible) {
+  return !visible.contains(summary.live) && visible.intersects(summary.live);
+}
+
 // The shortest name above `left` that does not exceed `right`.
 std::string separator(ByteView left, ByteView right) {
   const auto common = std::ranges::mismatch(left, right).in2 - right.begin();
   return std::string(right.substr(0, static_cast<std::size_t>(common) + 1));
-}
-
-std::size_t child_bytes(ByteView lower_bound, const CellSummary& summary) {
-  constexpr std::size_t kFixedBytes = 20, kSpanBytes = 6;
-  return kFixedBytes + lower_bound.size() +
-         kSpanBytes * (summary.writes.size() + summary.live.size() + summary.tombstones.size());
 }
 
 }  // namespace
@@ -61,295 +67,405 @@ std::string KeyPages::name_of(std::uint64_t page) const {
   return name;
 }
 
-KeyPages::Node KeyPages::read_node(KeyReader& in) {
-  Node node;
-  node.children.resize(in.number());
-  if (node.children.empty()) node.cells = in.cells();
-  for (Child& child : node.children) {
-    child = {std::string(in.bytes()), in.number(), in.summary(), {in.number(), in.fixed()}};
-    if (in.number() != 0) child.shown = {in.number(), in.fixed()};
+KeyPages::Subtree KeyPages::read_subtree(KeyReader& in) {
+  Subtree tree{{}, in.number(), in.number(), in.summary()};
+  for (CellTally* tally : {&tree.live, &tree.shown}) {
+    tally->count = in.number();
+    if (tally->count > 0) tally->hash = in.fixed();
   }
-  return node;
+  return tree;
 }
 
-void KeyPages::write_node(KeyWriter& out, const Node& node) {
-  out.number(node.children.size());
-  if (node.children.empty()) out.cells(node.cells);
-  for (const Child& child : node.children) {
-    out.bytes(child.lower_bound);
-    out.number(child.page);
-    out.summary(child.summary);
-    out.number(child.live.count);
-    out.fixed(child.live.hash);
-    out.number(child.shown.count > 0 ? 1 : 0);
-    if (child.shown.count == 0) continue;
-    out.number(child.shown.count);
-    out.fixed(child.shown.hash);
+void KeyPages::write_subtree(KeyWriter out, const Subtree& tree) {
+  out.number(tree.page);
+  out.number(tree.height);
+  out.summary(tree.summary);
+  for (const CellTally& tally : {tree.live, tree.shown}) {
+    out.number(tally.count);
+    if (tally.count > 0) out.fixed(tally.hash);
   }
 }
 
-void KeyPages::load(KeyReader& root, DotSpans visible) {
-  last_page_ = root.number();
-  has_own_cell_ = root.number() != 0;
-  root_ = read_node(root);
-  saved_visible_ = std::move(visible);
+KeyReader KeyPages::load(ByteView root) {
+  auto node = std::make_unique<Node>(root);
+  KeyReader in = node->page.header();
+  last_page_ = in.number();
+  has_own_cell_ = in.number() != 0;
+  root_ = read_subtree(in);
+  root_.node = std::move(node);
+  return in;
 }
 
-// The backend has verified the checksum, so a page that does not decode is a bug.
-KeyPages::Node& KeyPages::open(const Child& child) const {
-  if (child.node) return *child.node;
-  table_.show(place_.space, name_of(child.page), [&](ByteView bytes) {
-    KeyReader in(bytes);
-    child.node = std::make_unique<Node>(read_node(in));
-    CAPSTAN_ASSERT(in.done());
-  });
-  CAPSTAN_ASSERT(child.node);
-  return *child.node;
+// Only the root of a new key has no row.
+KeyPages::Node& KeyPages::open(Subtree& tree) const {
+  if (tree.node) return *tree.node;
+  if (tree.page == 0) return *(tree.node = std::make_unique<Node>());
+  table_.show(place_.space, name_of(tree.page),
+              [&](ByteView bytes) { tree.node = std::make_unique<Node>(bytes); });
+  CAPSTAN_ASSERT(tree.node);
+  return *tree.node;
+}
+
+KeyPages::Subtree& KeyPages::child_at(Node& node, std::size_t at) {
+  if (const auto known = node.children.find(at); known != node.children.end()) return known->second;
+  KeyReader in = node.page.entry(at);
+  Subtree& child = node.children[at] = read_subtree(in);
+  CAPSTAN_ASSERT(in.done());
+  child.lower_bound = node.page.name(at);
+  return child;
 }
 
 // ---- Cells --------------------------------------------------------------------------------------
 
-std::size_t KeyPages::child_for(const Node& node, ByteView element) {
-  const auto others = std::span(node.children).subspan(1);
-  return static_cast<std::size_t>(
-      std::ranges::upper_bound(others, element, {}, &Child::lower_bound) - others.begin());
+// The first child is stored with an empty lower bound.
+std::size_t KeyPages::position_for(const Node& node, ByteView element) {
+  const std::size_t at = node.page.lower_bound(element);
+  return at < node.page.size() && node.page.name(at) == element ? at : at - 1;
 }
 
 const KeyCell& KeyPages::get(ByteView element) const {
   static const KeyCell kAbsent;
   if (element == kOwnCell && !has_own_cell_) return kAbsent;
-  const Node* node = &root_;
-  while (!node->children.empty()) node = &open(node->children[child_for(*node, element)]);
-  return node->cells.get(element);
+  Subtree* tree = &root_;
+  while (tree->height > 0) tree = &child_at(open(*tree), position_for(open(*tree), element));
+  Node& leaf = open(*tree);
+  if (const auto known = leaf.cells.find(element); known != leaf.cells.end()) return known->second;
+  const std::size_t at = leaf.page.lower_bound(element);
+  if (at == leaf.page.size() || leaf.page.name(at) != element) return kAbsent;
+  return leaf.cells.emplace(element, leaf.page.entry(at).cell()).first->second;
 }
 
 void KeyPages::set(ByteView element, KeyCell cell) {
+  const KeyCell& old = get(element);
+  const CellSummary summary = summary_of_cell(cell);
+  const CellTally live = tally_of_cell(element, cell, summary.live) -
+                         tally_of_cell(element, old, summary_of_cell(old).live);
+  const CellTally shown =
+      tally_of_cell(element, cell, saved_visible_) - tally_of_cell(element, old, saved_visible_);
   if (element == kOwnCell) has_own_cell_ = !cell.empty();
-  Node* node = &root_;
-  for (; !node->children.empty(); node = &open(node->children[child_for(*node, element)])) {
-    node->is_changed = true;
+  for (Subtree* tree = &root_;;) {
+    tree->shown = stored_tally(*tree, saved_visible_).value_or(CellTally()) + shown;
+    tree->live = tree->live + live;
+    tree->summary.add(summary);
+    Node& node = open(*tree);
+    node.is_changed = true;
+    node.needs_summary |= cell.empty();
+    if (tree->height == 0) {
+      node.cells.insert_or_assign(std::string(element), std::move(cell));
+      return;
+    }
+    tree = &child_at(node, position_for(node, element));
   }
-  node->is_changed = true;
-  node->cells.set(element, std::move(cell));
+}
+
+bool KeyPages::each_cell(const Node& leaf, ByteView first, const Visitor& visit) {
+  const Page& page = leaf.page;
+  std::size_t at = page.lower_bound(first);
+  const auto visit_stored = [&](std::size_t end) {
+    for (; at < end; ++at) {
+      if (!visit(page.name(at), page.entry(at).cell())) return false;
+    }
+    return true;
+  };
+  for (auto known = leaf.cells.lower_bound(first); known != leaf.cells.end(); ++known) {
+    const auto& [element, cell] = *known;
+    if (!visit_stored(page.lower_bound(element))) return false;
+    if (at < page.size() && page.name(at) == element) ++at;
+    if (!cell.empty() && !visit(element, cell)) return false;
+  }
+  return visit_stored(page.size());
 }
 
 void KeyPages::scan(ByteView first, const Filter& filter, const Visitor& visit) const {
-  scan_node(root_, first, filter, visit);
+  scan_subtree(root_, first, filter, visit);
 }
 
 // A scan releases the pages that it has loaded, so a key may exceed the memory. It visits all
 // cells of a leaf, so that a caller can limit its work by their number.
-bool KeyPages::scan_node(const Node& node, ByteView first, const Filter& filter,
-                         const Visitor& visit) const {
-  if (node.children.empty()) {
-    return std::ranges::all_of(node.cells, [&](const auto& entry) {
-      return entry.first < first || visit(entry.first, entry.second);
+bool KeyPages::scan_subtree(Subtree& tree, ByteView first, const Filter& filter,
+                            const Visitor& visit) const {
+  if (!filter(tree.summary)) return true;
+  const bool was_loaded = tree.node != nullptr;
+  Node& node = open(tree);
+  bool goes_on = true;
+  CellSummary exact;
+  if (tree.height == 0) {
+    goes_on = each_cell(node, {}, [&](ByteView element, const KeyCell& cell) {
+      exact.add(cell);
+      return element < first || visit(element, cell);
     });
   }
-  for (const Child& child : std::span(node.children).subspan(child_for(node, first))) {
-    if (!child.is_changed() && !filter(child.summary)) continue;
-    const Child unloaded{.page = child.page};
-    if (!scan_node(open(child.node ? child : unloaded), first, filter, visit)) return false;
+  for (std::size_t at = 0; tree.height > 0 && at < node.page.size() && goes_on; ++at) {
+    Subtree& child = child_at(node, at);
+    if (at >= position_for(node, first)) goes_on = scan_subtree(child, first, filter, visit);
+    node.needs_summary |= child.node && child.node->needs_summary;
+    exact.add(child.summary);
   }
-  return true;
+  node.needs_summary |= goes_on && !filter(exact);
+  node.is_changed |= node.needs_summary;
+  if (!was_loaded && !node.is_changed) tree.node.reset();
+  return goes_on;
 }
 
-CellSummary KeyPages::summary_of(const Node& node) {
-  CellSummary all = node.cells.summary();
-  for (const Child& child : node.children) {
-    child.is_changed() ? all.add(summary_of(*child.node)) : all.add(child.summary);
+// A narrower summary can make a mixed subtree uniform, but never the reverse, so P1 holds.
+void KeyPages::summarize(Subtree& tree) {
+  if (!tree.node || !tree.node->needs_summary) return;
+  Node& node = *tree.node;
+  tree.summary = {};
+  if (tree.height == 0) {
+    each_cell(node, {}, [&](ByteView /*element*/, const KeyCell& cell) {
+      tree.summary.add(cell);
+      return true;
+    });
   }
-  return all;
+  for (std::size_t at = 0; tree.height > 0 && at < node.page.size(); ++at) {
+    summarize(child_at(node, at));
+    tree.summary.add(child_at(node, at).summary);
+  }
+}
+
+CellSummary KeyPages::summary() const {
+  summarize(root_);
+  return root_.summary;
 }
 
 // ---- Tallies ------------------------------------------------------------------------------------
 
-KeyPages::Query KeyPages::query_for(const DotSpans& visible) const {
-  if (root_.children.empty()) return {visible, {}};
-  DotSpans changed = saved_visible_.without(visible);
-  if (key_mutants::restored_cells_uncounted) return {visible, changed};
-  for (const DotSpan& span : visible.without(saved_visible_)) changed.add(span);
-  return {visible, changed};
+std::optional<CellTally> KeyPages::stored_tally(const Subtree& tree,
+                                                const DotSpans& visible) const {
+  const DotSpans& live = tree.summary.live;
+  if (visible.contains(live)) return tree.live;
+  if (!visible.intersects(live)) return CellTally();
+  const bool hides = saved_visible_.without(visible).intersects(live);
+  const bool shows = visible.without(saved_visible_).intersects(live);
+  const bool is_stale = (hides && !key_mutants::hidden_cells_counted) ||
+                        (shows && !key_mutants::restored_cells_uncounted);
+  return is_stale ? std::nullopt : std::optional(tree.shown);
 }
 
-std::optional<CellTally> KeyPages::stored_tally(const Child& child, const Query& query) {
-  const DotSpans& live = child.summary.live;
-  if (child.is_changed()) return std::nullopt;
-  if (query.visible.contains(live)) return child.live;
-  if (!query.visible.intersects(live)) return CellTally();
-  const bool is_stale = query.changed.intersects(live) && !key_mutants::mixed_page_not_recounted;
-  return is_stale ? std::nullopt : std::optional(child.shown);
-}
-
-CellTally KeyPages::tally_of(const Child& child, const Query& query) const {
-  if (const std::optional<CellTally> stored = stored_tally(child, query)) return *stored;
-  const Child unloaded{.page = child.page};
-  return tally_of(open(child.node ? child : unloaded), query);
-}
-
-CellTally KeyPages::tally_of(const Node& node, const Query& query) const {
+CellTally KeyPages::tally_of(Subtree& tree, const DotSpans& visible) const {
+  if (const std::optional<CellTally> stored = stored_tally(tree, visible)) return *stored;
+  const bool was_loaded = tree.node != nullptr;
+  Node& node = open(tree);
   CellTally sum;
-  for (const auto& [element, cell] : node.cells)
-    sum.add(tally_of_cell(element, cell, query.visible));
-  for (const Child& child : node.children) sum.add(tally_of(child, query));
+  if (tree.height == 0) {
+    each_cell(node, {}, [&](ByteView element, const KeyCell& cell) {
+      sum = sum + tally_of_cell(element, cell, visible);
+      return true;
+    });
+    if (!was_loaded) tree.node.reset();
+  }
+  for (std::size_t at = 0; tree.height > 0 && at < node.page.size(); ++at) {
+    sum = sum + tally_of(child_at(node, at), visible);
+  }
   return sum;
 }
 
-std::size_t KeyPages::count(const DotSpans& visible) const {
-  return root_.children.empty() ? root_.cells.count(visible) : tally(visible).count;
-}
-
 std::size_t KeyPages::rank(ByteView element, const DotSpans& visible) const {
-  const Query query = query_for(visible);
   std::size_t before = 0;
-  const Node* node = &root_;
-  while (!node->children.empty()) {
-    const std::size_t at = child_for(*node, element);
-    for (const Child& child : std::span(node->children).first(at)) {
-      before += tally_of(child, query).count;
-    }
-    node = &open(node->children[at]);
+  Subtree* tree = &root_;
+  while (tree->height > 0) {
+    Node& node = open(*tree);
+    const std::size_t end = position_for(node, element);
+    for (std::size_t at = 0; at < end; ++at) before += tally_of(child_at(node, at), visible).count;
+    tree = &child_at(node, end);
   }
-  for (const auto& [name, cell] : node->cells) before += name < element && cell.exists(visible);
+  each_cell(open(*tree), {}, [&](ByteView name, const KeyCell& cell) {
+    before += name < element && cell.exists(visible) ? 1 : 0;
+    return name < element;
+  });
   return before;
 }
 
 std::string KeyPages::element_at(std::size_t rank, const DotSpans& visible) const {
-  const Query query = query_for(visible);
-  const Node* node = &root_;
-  while (!node->children.empty()) {
-    const auto child = std::ranges::find_if(node->children, [&](const Child& one) {
-      const std::size_t count = tally_of(one, query).count;
-      if (rank < count) return true;
+  CAPSTAN_ASSERT(rank < count(visible));
+  Subtree* tree = &root_;
+  while (tree->height > 0) {
+    Node& node = open(*tree);
+    for (std::size_t at = 0;; ++at) {
+      tree = &child_at(node, at);
+      const std::size_t count = tally_of(*tree, visible).count;
+      if (rank < count) break;
       rank -= count;
-      return false;
-    });
-    CAPSTAN_ASSERT(child != node->children.end());
-    node = &open(*child);
+    }
   }
-  const auto at = std::ranges::find_if(
-      node->cells, [&](const auto& entry) { return entry.second.exists(visible) && rank-- == 0; });
-  CAPSTAN_ASSERT(at != node->cells.end());
-  return at->first;
+  std::string found;
+  each_cell(open(*tree), {}, [&](ByteView element, const KeyCell& cell) {
+    found = element;
+    return !cell.exists(visible) || rank-- > 0;
+  });
+  return found;
 }
 
 // ---- Saving -------------------------------------------------------------------------------------
 
-void KeyPages::save(KeyWriter& root, const DotSpans& visible) {
-  const Query query = query_for(visible);
-  flush(root_, query);
-  if (root_.is_changed) balance_root(query);
-  root_.is_changed = false;
+// Restores P1 for a new head. Only an entry changes, so a leaf is not rewritten.
+void KeyPages::recount(Subtree& tree, const DotSpans& visible) {
+  const std::optional<CellTally> stored = stored_tally(tree, visible);
+  tree.shown = is_mixed(tree.summary, visible) ? tally_of(tree, visible) : CellTally();
+  if (!tree.node || tree.height == 0) return;
+  tree.node->is_changed |= !stored;
+  for (auto& [at, child] : tree.node->children) recount(child, visible);
+}
+
+PageBuilder KeyPages::save(const DotSpans& visible) && {
+  recount(root_, visible);
   saved_visible_ = visible;
-  root.number(last_page_);
-  root.number(has_own_cell_ ? 1 : 0);
-  write_node(root, root_);
+  Node& node = open(root_);
+  node.needs_summary |= root_.height > 0 && node.page.size() == 1 && node.is_changed;
+  Contents contents;
+  std::optional<PageBuilder> page = edited_page(root_, contents);
+  if (!page) page = balanced_root(std::move(contents));
+  page->header().number(last_page_);
+  page->header().number(has_own_cell_ ? 1 : 0);
+  write_subtree(page->header(), root_);
+  return *std::move(page);
 }
 
-// Stores the changed pages below `node`, and restores P1 for its children.
-void KeyPages::flush(Node& node, const Query& query) {
-  std::vector<Child> children;
-  children.reserve(node.children.size());
-  for (Child& child : node.children) {
-    if (stored_tally(child, query)) {
-      children.push_back(std::move(child));
-      continue;
-    }
-    node.is_changed = true;
-    Node& below = open(child);
-    flush(below, query);
-    if (!below.is_changed) {
-      child.shown = tally_of(below, {query.visible, {}});
-      child.node.reset();
-      children.push_back(std::move(child));
-      continue;
-    }
-    std::vector<Child> parts = split(std::move(below));
-    if (parts.empty()) {
-      table_.erase(place_.space, name_of(child.page));
-      continue;
-    }
-    parts.front().lower_bound = std::move(child.lower_bound);
-    parts.front().page = child.page;
-    for (Child& part : parts) store(children.emplace_back(std::move(part)), query);
+// A large value keeps a page of its own, so that a new head does not rewrite it.
+PageBuilder KeyPages::balanced_root(Contents contents) {
+  while (contents.children.size() == 1) {
+    Subtree& only = contents.children.front();
+    if (only.height == 0 && open(only).page.entry_bytes() > place_.page_bytes) break;
+    const std::string row = name_of(only.page);
+    contents = contents_of(only, {});
+    table_.erase(place_.space, row);
   }
-  node.children = std::move(children);
+  PageBuilder page = build(contents, 0, contents.size());
+  while (page.entry_bytes() > place_.page_bytes &&
+         (contents.children.empty() || contents.size() >= 2 * kChildrenMin)) {
+    std::vector<Subtree> parts;
+    store_parts(contents, 0, contents.size(), 0, parts);
+    contents = {{}, std::move(parts)};
+    page = build(contents, 0, contents.size());
+  }
+  root_ = describe(contents, 0, contents.size());
+  return page;
 }
 
-std::size_t KeyPages::bytes_of(const Node& node) const {
-  std::size_t bytes = 0;
-  for (const auto& [element, cell] : node.cells) bytes += encoded_bytes(element, cell);
-  for (const Child& child : node.children) bytes += child_bytes(child.lower_bound, child.summary);
-  return bytes;
+// Stores the changed children. Returns the page if only single entries have changed and it still
+// fits. Otherwise it fills `contents`.
+std::optional<PageBuilder> KeyPages::edited_page(Subtree& tree, Contents& contents) {
+  Node& node = open(tree);
+  Replacements stored;
+  bool is_edit = !node.needs_summary;
+  for (auto& [at, child] : node.children) {
+    is_edit &= (stored[at] = store(std::move(child))).size() == 1;
+  }
+  if (is_edit) {
+    PageBuilder page(node.page);
+    std::size_t next = 0;
+    for (const auto& [element, cell] : node.cells) {
+      const std::size_t at = node.page.lower_bound(element);
+      page.copy(node.page, next, at);
+      page.add(element, [&cell = cell](KeyWriter out) { out.cell(cell); });
+      next = at < node.page.size() && node.page.name(at) == element ? at + 1 : at;
+    }
+    for (const auto& [at, parts] : stored) {
+      page.copy(node.page, std::exchange(next, at + 1), at);
+      page.add(node.page.name(at),
+               [&child = parts[0]](KeyWriter out) { write_subtree(out, child); });
+    }
+    page.copy(node.page, next, node.page.size());
+    if (page.entry_bytes() <= place_.page_bytes) return page;
+  }
+  contents = contents_of(tree, std::move(stored));
+  return std::nullopt;
 }
 
-// Returns parts of about equal size, which are not stored yet. An empty node has none.
-std::vector<KeyPages::Child> KeyPages::split(Node node) const {
-  std::vector<Child> parts;
-  const std::size_t bytes = bytes_of(node);
-  if (bytes <= place_.page_bytes) {
-    if (bytes > 0) parts.push_back({.node = std::make_unique<Node>(std::move(node))});
-    return parts;
+KeyPages::Contents KeyPages::contents_of(Subtree& tree, Replacements stored) const {
+  Node& node = open(tree);
+  Contents contents;
+  if (tree.height == 0) {
+    each_cell(node, {}, [&](ByteView element, const KeyCell& cell) {
+      contents.cells.emplace_back(element, cell);
+      return true;
+    });
   }
-  const std::size_t target = bytes / (bytes / place_.page_bytes + 1);
-  std::size_t filled = 0;
-  const auto is_full = [&](std::size_t more) {
-    return filled >= target || filled + more > place_.page_bytes;
-  };
-  const auto begin_part = [&](std::string lower_bound) {
-    parts.push_back({.lower_bound = std::move(lower_bound), .node = std::make_unique<Node>()});
-    filled = 0;
-  };
-  begin_part({});
-  ByteView previous;
-  for (const auto& [element, cell] : node.cells) {
-    const std::size_t more = encoded_bytes(element, cell);
-    if (filled > 0 && is_full(more)) begin_part(separator(previous, element));
-    parts.back().node->cells.set(element, cell);
-    filled += more;
-    previous = element;
+  for (std::size_t at = 0; tree.height > 0 && at < node.page.size(); ++at) {
+    if (!stored.contains(at)) stored[at].push_back(std::move(child_at(node, at)));
+    std::ranges::move(stored[at], std::back_inserter(contents.children));
   }
-  for (Child& child : node.children) {
-    // Two children for each node keep the tree from growing without end.
-    const std::size_t more = child_bytes(child.lower_bound, child.summary);
-    if (parts.back().node->children.size() > 1 && is_full(more)) begin_part(child.lower_bound);
-    parts.back().node->children.push_back(std::move(child));
-    filled += more;
+  return contents;
+}
+
+// Returns the subtrees that replace `tree`.
+std::vector<KeyPages::Subtree> KeyPages::store(Subtree tree) {
+  std::vector<Subtree> parts;
+  if (tree.node && tree.node->is_changed) {
+    Contents contents;
+    const std::optional<PageBuilder> page = edited_page(tree, contents);
+    if (page) {
+      table_.put(place_.space, name_of(tree.page), page->finish());
+    } else if (contents.size() == 0) {
+      table_.erase(place_.space, name_of(tree.page));
+      return parts;
+    } else {
+      store_parts(contents, 0, contents.size(), tree.page, parts);
+      parts.front().lower_bound = std::move(tree.lower_bound);
+      return parts;
+    }
   }
+  tree.node.reset();
+  parts.push_back(std::move(tree));
   return parts;
 }
 
-// The children of the node have been flushed.
-void KeyPages::store(Child& child, const Query& query) {
-  const std::unique_ptr<Node> node = std::move(child.node);
-  if (child.page == 0) child.page = ++last_page_;
-  child.summary = summary_of(*node);
-  const DotSpans& live = child.summary.live;
-  child.live = tally_of(*node, {live, {}});
-  const bool is_mixed = !query.visible.contains(live) && query.visible.intersects(live);
-  child.shown = is_mixed ? tally_of(*node, {query.visible, {}}) : CellTally();
-  KeyWriter out;
-  write_node(out, *node);
-  table_.put(place_.space, name_of(child.page), out.finish());
+// The first part gets `page`, unless that is 0.
+void KeyPages::store_parts(const Contents& contents, std::size_t first, std::size_t end,
+                           std::uint64_t page, std::vector<Subtree>& parts) {
+  const PageBuilder row = build(contents, first, end);
+  const std::size_t size = end - first, fewest = contents.cells.empty() ? kChildrenMin : 1;
+  const std::size_t count =
+      std::min((row.entry_bytes() - 1) / place_.page_bytes + 1, size / fewest);
+  for (std::size_t n = 0; count > 1 && n < count; ++n) {
+    store_parts(contents, first + size * n / count, first + size * (n + 1) / count,
+                std::exchange(page, 0), parts);
+  }
+  if (count > 1) return;
+  Subtree& part = parts.emplace_back(describe(contents, first, end));
+  part.page = page == 0 ? ++last_page_ : page;
+  if (first > 0) {
+    part.lower_bound = contents.cells.empty() ? contents.children[first].lower_bound
+                                              : separator(contents.cells[first - 1].first,
+                                                          contents.cells[first].first);
+  }
+  table_.put(place_.space, name_of(part.page), row.finish());
 }
 
-// A large value gets a page of its own, so that a new head does not rewrite it.
-void KeyPages::balance_root(const Query& query) {
-  if (root_.children.size() != 1) {
-    while (bytes_of(root_) > place_.page_bytes &&
-           (root_.children.empty() || root_.children.size() > 2)) {
-      std::vector<Child> parts = split(std::exchange(root_, {}));
-      for (Child& part : parts) store(part, query);
-      root_.children = std::move(parts);
+PageBuilder KeyPages::build(const Contents& contents, std::size_t first, std::size_t end) {
+  PageBuilder page;
+  for (std::size_t at = first; at < end; ++at) {
+    if (contents.children.empty()) {
+      page.add(contents.cells[at].first,
+               [&](KeyWriter out) { out.cell(contents.cells[at].second); });
+    } else {
+      page.add(at == first ? ByteView() : contents.children[at].lower_bound,
+               [&](KeyWriter out) { write_subtree(out, contents.children[at]); });
     }
-    return;
   }
-  while (root_.children.size() == 1) {
-    Node& only = open(root_.children.front());
-    if (only.children.empty() && bytes_of(only) > place_.page_bytes) return;
-    table_.erase(place_.space, name_of(root_.children.front().page));
-    root_ = Node(std::move(only));
+  return page;
+}
+
+KeyPages::Subtree KeyPages::describe(const Contents& contents, std::size_t first,
+                                     std::size_t end) const {
+  Subtree tree;
+  for (std::size_t at = first; at < end; ++at) {
+    if (contents.children.empty()) {
+      const auto& [element, cell] = contents.cells[at];
+      tree.summary.add(cell);
+      tree.live = tree.live + tally_of_cell(element, cell, tree.summary.live);
+      tree.shown = tree.shown + tally_of_cell(element, cell, saved_visible_);
+    } else {
+      const Subtree& child = contents.children[at];
+      tree.height = child.height + 1;
+      tree.summary.add(child.summary);
+      tree.live = tree.live + child.live;
+      tree.shown = tree.shown + stored_tally(child, saved_visible_).value_or(CellTally());
+    }
   }
+  if (!is_mixed(tree.summary, saved_visible_)) tree.shown = {};
+  return tree;
 }
 
 }  // namespace capstan::ap

@@ -1,12 +1,12 @@
-// The cells of one AP key (crdt/key/cells.h) in a B+ tree whose nodes are rows of a table.
+// The cells of one AP key (crdt/key/cells.h) in a B+ tree whose nodes are rows (ap/key/page.h).
 //
 // A delete or an expiry changes only the key's head, and the tree must count what remains without
-// reading it. Each child entry therefore has a summary of the writes below it, and two tallies:
+// reading it. Each subtree therefore has a summary of its writes, and two tallies:
 //
-//     the live writes of a child are      its tally is
-//     all visible                         `live`
-//     all hidden                          zero
-//     mixed                               `shown`, which save() has computed for the stored head
+//     its live writes are      its tally is
+//     all visible              `live`
+//     all hidden               zero
+//     mixed                    `shown`, which save() has computed for the stored head
 //
 // A new head thus rewrites only the paths to mixed leaves. A local delete leaves none. The same
 // summaries lead a sync to the changed cells and a sweep to the garbage, without an index in
@@ -15,20 +15,25 @@
 // The object keeps the pages that it has changed or searched, so it should live for one command.
 //
 // Invariants:
-//   P1  The summary and `live` of an unchanged child are exact. So is `shown` if the child is
-//   mixed. P2  No page is empty. A page exceeds the page size only with one cell or a few children.
+//   P1  `live` is exact. So is `shown` for the visible writes at the last save(), if it is mixed.
+//   P2  A summary includes those of its cells. A write only widens it. It becomes exact when its
+//       page splits or loses a cell, and when a scan has read its page in vain.
+//   P3  No page is empty. A page exceeds the page size only with one cell or a few children.
 //
 // Source  Sen and Tarjan, "Deletion Without Rebalancing in Multiway Search Trees", 2014.
 #pragma once
 
 #include <cstddef>
 #include <cstdint>
+#include <functional>
+#include <map>
 #include <memory>
 #include <optional>
 #include <string>
+#include <utility>
 #include <vector>
 
-#include "ap/key/key_codec.h"
+#include "ap/key/page.h"
 #include "core/storage/table.h"
 
 namespace capstan::ap {
@@ -37,11 +42,12 @@ namespace capstan::ap {
 struct CellTally {
   std::uint64_t count = 0, hash = 0;
 
-  void add(const CellTally& other) {
-    count += other.count;
-    hash += other.hash;
+  CellTally operator+(const CellTally& other) const {
+    return {count + other.count, hash + other.hash};
   }
-  friend bool operator==(const CellTally&, const CellTally&) = default;
+  CellTally operator-(const CellTally& other) const {
+    return {count - other.count, hash - other.hash};
+  }
 };
 
 class KeyPages final : public KeyCells {
@@ -53,17 +59,20 @@ class KeyPages final : public KeyCells {
   };
 
   KeyPages(Table& table, Place place);
-  // The caller stores the root with the head. `visible` comes from that head.
-  void load(KeyReader& root, DotSpans visible);
-  void save(KeyWriter& root, const DotSpans& visible);
+  // The caller stores the root, and continues its header with the head. It must call set_visible()
+  // with that head before it uses the cells.
+  KeyReader load(ByteView root);
+  void set_visible(DotSpans visible) { saved_visible_ = std::move(visible); }
+  // Stores the pages, and returns the root. The object may not be used afterwards.
+  PageBuilder save(const DotSpans& visible) &&;
 
   const KeyCell& get(ByteView element) const override;
   void set(ByteView element, KeyCell cell) override;
   void scan(ByteView first, const Filter& filter, const Visitor& visit) const override;
-  CellSummary summary() const override { return summary_of(root_); }
-  std::size_t count(const DotSpans& visible) const override;
+  CellSummary summary() const override;
+  std::size_t count(const DotSpans& visible) const override { return tally(visible).count; }
 
-  CellTally tally(const DotSpans& visible) const { return tally_of(root_, query_for(visible)); }
+  CellTally tally(const DotSpans& visible) const { return tally_of(root_, visible); }
   // The number of existing cells before `element`.
   std::size_t rank(ByteView element, const DotSpans& visible) const;
   // The element of an existing cell. Requires rank < count().
@@ -71,49 +80,61 @@ class KeyPages final : public KeyCells {
 
  private:
   struct Node;
-  struct Child {
+  struct Subtree {
     std::string lower_bound = {};  // ignored in a first child
     std::uint64_t page = 0;
+    std::uint64_t height = 0;  // 0 for a leaf
     CellSummary summary = {};
     CellTally live = {}, shown = {};
-    mutable std::unique_ptr<Node> node = {};  // if it is loaded
-
-    bool is_changed() const { return node && node->is_changed; }
+    std::unique_ptr<Node> node = {};  // if it is loaded
   };
-  // A leaf has no children.
+  // The maps override the page. An empty cell is an absent one.
   struct Node {
-    CellMap cells;
-    std::vector<Child> children;
+    explicit Node(ByteView bytes) : page(bytes) {}
+    Node() = default;
+
+    Page page;
+    std::map<std::string, KeyCell, std::less<>> cells;
+    std::map<std::size_t, Subtree> children;  // by position
     bool is_changed = false;
+    bool needs_summary = false;  // see P2
   };
-  struct Query {
-    const DotSpans& visible;
-    DotSpans changed;  // the writes whose visibility differs from that at the last save()
+  // The decoded entries of a page. One of the lists is empty.
+  struct Contents {
+    std::vector<std::pair<std::string, KeyCell>> cells;
+    std::vector<Subtree> children;
+
+    std::size_t size() const { return cells.size() + children.size(); }
   };
+  using Replacements = std::map<std::size_t, std::vector<Subtree>>;  // of children, by position
 
   std::string name_of(std::uint64_t page) const;
-  static Node read_node(KeyReader& in);
-  static void write_node(KeyWriter& out, const Node& node);
-  Node& open(const Child& child) const;
-  static std::size_t child_for(const Node& node, ByteView element);
-  bool scan_node(const Node& node, ByteView first, const Filter& filter,
-                 const Visitor& visit) const;
-  static CellSummary summary_of(const Node& node);
+  static Subtree read_subtree(KeyReader& in);
+  static void write_subtree(KeyWriter out, const Subtree& tree);
+  Node& open(Subtree& tree) const;
+  static Subtree& child_at(Node& node, std::size_t at);
+  static std::size_t position_for(const Node& node, ByteView element);
+  static bool each_cell(const Node& leaf, ByteView first, const Visitor& visit);
+  bool scan_subtree(Subtree& tree, ByteView first, const Filter& filter,
+                    const Visitor& visit) const;
+  static void summarize(Subtree& tree);
 
-  Query query_for(const DotSpans& visible) const;
-  static std::optional<CellTally> stored_tally(const Child& child, const Query& query);
-  CellTally tally_of(const Child& child, const Query& query) const;
-  CellTally tally_of(const Node& node, const Query& query) const;
+  std::optional<CellTally> stored_tally(const Subtree& tree, const DotSpans& visible) const;
+  CellTally tally_of(Subtree& tree, const DotSpans& visible) const;
 
-  void flush(Node& node, const Query& query);
-  std::size_t bytes_of(const Node& node) const;
-  std::vector<Child> split(Node node) const;
-  void store(Child& child, const Query& query);
-  void balance_root(const Query& query);
+  void recount(Subtree& tree, const DotSpans& visible);
+  PageBuilder balanced_root(Contents contents);
+  std::optional<PageBuilder> edited_page(Subtree& tree, Contents& contents);
+  Contents contents_of(Subtree& tree, Replacements stored) const;
+  std::vector<Subtree> store(Subtree tree);
+  void store_parts(const Contents& contents, std::size_t first, std::size_t end, std::uint64_t page,
+                   std::vector<Subtree>& parts);
+  static PageBuilder build(const Contents& contents, std::size_t first, std::size_t end);
+  Subtree describe(const Contents& contents, std::size_t first, std::size_t end) const;
 
   Table& table_;
   Place place_;
-  Node root_;
+  mutable Subtree root_;
   std::uint64_t last_page_ = 0;
   bool has_own_cell_ = false;  // every command looks for it, and most large keys lack it
   DotSpans saved_visible_;

@@ -4,10 +4,10 @@
 namespace capstan::key_mutants {
 
 #ifdef CAPSTAN_MUTANTS
-inline bool mixed_page_not_recounted = false;
+inline bool hidden_cells_counted = false;
 inline bool restored_cells_uncounted = false;
 #else
-inline constexpr bool mixed_page_not_recounted = false;
+inline constexpr bool hidden_cells_counted = false;
 inline constexpr bool restored_cells_uncounted = false;
 #endif
 

@@ -1,11 +1,13 @@
 // The rows of a key (notation and parts: ap/key/key_codec.cc and ap/key/key_pages.cc). The heads
 // sort as their keys do, and apart from the pages.
 //
-//   'k', key                head, upkeep, root
-//   'p', escaped key, page  node
+//   'k', key                the root page, whose header ends with the head and the upkeep
+//   'p', escaped key, page  any other page
 //
 //   upkeep = list of freed dots, v has a snapshot, [if so: lists of seen, cleared and hidden dots]
 #include "ap/key/stored_key.h"
+
+#include <utility>
 
 #include "ap/wire/field_buffer.h"
 #include "core/util/check.h"
@@ -28,10 +30,10 @@ StoredKey::StoredKey(Table& table, Space space, ByteView key, std::size_t page_b
       row_(concat("k", key)),
       cells_(table, {space, page_prefix(key), page_bytes}) {
   table.show(space, row_, [this](ByteView bytes) {
-    KeyReader in(bytes);
+    KeyReader in = cells_.load(bytes);
     head_ = in.head();
     upkeep_ = in.upkeep();
-    cells_.load(in, head_.visible());
+    cells_.set_visible(head_.visible());
     CAPSTAN_ASSERT(in.done());  // the backend has verified the checksum
   });
 }
@@ -45,12 +47,11 @@ Hash128 StoredKey::digest() const {
 }
 
 void StoredKey::save() {
-  KeyWriter out;
-  out.head(head_);
-  out.upkeep(upkeep_);
-  cells_.save(out, head_.visible());
-  if (head_ != KeyHead()) return table_.put(space_, row_, out.finish());
-  CAPSTAN_ASSERT(cells_.summary().writes.empty());
+  CAPSTAN_ASSERT(head_ != KeyHead() || cells_.summary().writes.empty());
+  PageBuilder root = std::move(cells_).save(head_.visible());
+  root.header().head(head_);
+  root.header().upkeep(upkeep_);
+  if (head_ != KeyHead()) return table_.put(space_, row_, root.finish());
   table_.erase(space_, row_);
 }
 

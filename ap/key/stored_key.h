@@ -33,6 +33,7 @@ class StoredKey {
   // so replicas with equal version vectors have equal digests.
   Hash128 digest() const;
 
+  // The object may not be used afterwards.
   void save();
 
  private:

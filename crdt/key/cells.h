@@ -46,6 +46,7 @@ class KeyCells {
   virtual void set(std::string_view element, KeyCell cell) = 0;
   // Visits at least the cells from `first` on that the filter accepts, in ascending order.
   virtual void scan(std::string_view first, const Filter& filter, const Visitor& visit) const = 0;
+  // It is exact for the writes that the filter of a complete scan has looked for.
   virtual CellSummary summary() const = 0;
   // The number of cells that exist if these writes are visible.
   virtual std::size_t count(const DotSpans& visible) const = 0;

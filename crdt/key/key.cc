@@ -89,6 +89,15 @@ void sweep_cells(KeyCells& cells, ReplicatedKey::Sweep& sweep, const KeyCells::F
   for (auto& [element, cell] : changes) cells.set(element, std::move(cell));
 }
 
+void add_to_delta(KeyState& delta, std::string_view element, const KeyCell& cell,
+                  const VersionVector& known) {
+  const KeyRegister& reg = cell.reg;
+  const bool has_value = known.covers(reg.tag.dot);
+  delta.cells.set(
+      element,
+      {{reg.tag, reg.origin, reg.deletes, has_value ? std::nullopt : reg.value}, cell.slots});
+}
+
 bool accept_all(const CellSummary& /*summary*/) { return true; }
 
 }  // namespace
@@ -105,16 +114,12 @@ KeyState whole_key(const KeyHead& head, const KeyCells& cells) {
 // Every delta has the key's own cell, which decides between the TTLs and has its exact totals.
 KeyState key_delta(const KeyHead& head, const KeyCells& cells, const VersionVector& vector) {
   KeyState delta{head, {}, false};
-  const auto add = [&](std::string_view element, KeyCell cell) {
-    if (vector.covers(cell.reg.tag.dot)) cell.reg.value.reset();
-    delta.cells.set(element, std::move(cell));
-  };
-  add(kOwnCell, cells.get(kOwnCell));
+  add_to_delta(delta, kOwnCell, cells.get(kOwnCell), vector);
   const DotSpans known(vector);
   cells.scan(
       {}, [&](const CellSummary& some) { return !known.contains(some.writes); },
       [&](std::string_view element, const KeyCell& cell) {
-        if (element != kOwnCell && !cell.is_covered_by(vector)) add(element, cell);
+        if (!cell.is_covered_by(vector)) add_to_delta(delta, element, cell, vector);
         return true;
       });
   return delta;
@@ -301,6 +306,7 @@ void KeyCommand::add(std::string_view element, const Amount& by, CounterKind kin
     head_.record_increment(tag_.dot);
   }
   cell.compact(key_.edges());
+  elements_.emplace_back(element);
   cells_.set(element, std::move(cell));
 }
 
@@ -318,11 +324,21 @@ void KeyCommand::renew(std::int64_t deadline, std::int64_t lease) {
   head_.renew({tag_.dot, deadline, lease, head_.is_cleared(own.tag.dot) ? Dot() : own.origin});
 }
 
+KeyState KeyCommand::delta() const {
+  KeyState delta{head_, {}, false};
+  add_to_delta(delta, kOwnCell, cells_.get(kOwnCell), before_);
+  for (const std::string& element : elements_) {
+    if (element != kOwnCell) add_to_delta(delta, element, cells_.get(element), before_);
+  }
+  return delta;
+}
+
 void KeyCommand::write(std::string_view element, KeyRegister reg) {
   const KeyCell& old = cells_.get(element);
   CAPSTAN_ASSERT(reg.tag >= old.reg.tag);
   KeyCell cell{std::move(reg), old.slots};
   cell.reset(tag_.dot);
+  elements_.emplace_back(element);
   cells_.set(element, std::move(cell));
 }
 

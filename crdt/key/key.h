@@ -147,6 +147,9 @@ class KeyCommand {
   // This must come last.
   void renew(std::int64_t deadline, std::int64_t lease = 0);
 
+  // As key_delta() for a replica that lacks only this command, but without a scan.
+  KeyState delta() const;
+
  private:
   void write(std::string_view element, KeyRegister reg);
 
@@ -156,6 +159,7 @@ class KeyCommand {
   LwwTag tag_;
   VersionVector before_;
   bool existed_;
+  std::vector<std::string> elements_;  // that it has written
 };
 
 }  // namespace capstan

@@ -50,7 +50,7 @@ TEST_CASE("mutants: every broken rule of an AP key is caught") {
 
 TEST_CASE("mutants: every broken rule of a key's pages is caught") {
   for (bool* mutant :
-       {&key_mutants::mixed_page_not_recounted, &key_mutants::restored_cells_uncounted}) {
+       {&key_mutants::hidden_cells_counted, &key_mutants::restored_cells_uncounted}) {
     *mutant = true;
     CHECK(ap::test::renewal_restores_part_of_a_page() != "");
     *mutant = false;

@@ -119,7 +119,9 @@ void PagedReplicas::compare(std::size_t at, const StoredKey& stored) {
   const key_test::MemoryKey& memory = replicas_[at].memory;
   expect(whole_key(stored.head(), stored.cells()) == memory.state, "the states differ");
   expect(stored.upkeep() == memory.upkeep, "the local states differ");
-  expect(stored.cells().summary() == memory.state.cells.summary(), "the summaries differ");
+  CellSummary widened = stored.cells().summary();
+  widened.add(memory.state.cells.summary());
+  expect(widened == stored.cells().summary(), "the summary is too narrow");
   const DotSpans visible = stored.view({now, now}).visible();
   std::vector<std::string> shown;
   for (const auto& [element, cell] : memory.state.cells) {
@@ -196,6 +198,8 @@ std::string renewal_restores_part_of_a_page() {
   put_fields("expired", 2);
   replicas.now = 2;
   put_fields("new", 9);
+  replicas.sync(1, 0);
+  replicas.run(1, [](KeyCommand& write, const KeyView& /*before*/) { write.clear(); });
   replicas.sync(1, 0);
   replicas.finish();
   return replicas.failure;

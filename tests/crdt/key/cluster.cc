@@ -195,7 +195,8 @@ const char* Cluster::run(std::size_t at, const Command& command) {
 
   const bool removes = command.op == Op::kRemove || command.op == Op::kDelete;
   every_write_had_ttl_ &= command.ttl != kPersist && (command.ttl != 0 || removes);
-  for (const auto& [element, cell] : one.key.delta_for(before).cells) {
+  if (write.delta() != one.key.delta_for(before)) return "the delta of a command is incomplete";
+  for (const KeyState delta = write.delta(); const auto& [element, cell] : delta.cells) {
     if (!element.empty() && element != command.element) return "a delta has another element";
   }
   return after_step(at);

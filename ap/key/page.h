@@ -1,0 +1,72 @@
+// One row of an AP key: a header and entries that are sorted by name.
+//
+//   page = context (ap/key/key_codec.h), b header, (b name, b entry) up to the end
+//
+// An entry depends only on the context, which an edit extends and never reorders. A reader
+// therefore decodes only the entries that it needs, and a writer copies the others.
+#pragma once
+
+#include <cstddef>
+#include <string>
+#include <vector>
+
+#include "ap/key/key_codec.h"
+
+namespace capstan::ap {
+
+class Page {
+ public:
+  Page() = default;
+  // The backend has verified the checksum, so bytes that do not decode are a bug.
+  explicit Page(ByteView bytes);
+  Page(const Page&) = delete;
+  Page& operator=(const Page&) = delete;
+
+  std::size_t size() const { return entries_.size(); }
+  std::size_t entry_bytes() const { return entry_bytes_; }
+  ByteView name(std::size_t at) const { return entries_[at].name; }
+  // The position of the first name that is not less than `name`.
+  std::size_t lower_bound(ByteView name) const;
+  KeyReader header() const { return {header_, context_}; }
+  KeyReader entry(std::size_t at) const { return {entries_[at].bytes, context_}; }
+
+ private:
+  friend class PageBuilder;
+  struct Entry {
+    ByteView name, bytes;
+  };
+
+  std::string bytes_;
+  KeyContext context_;
+  ByteView header_;
+  std::vector<Entry> entries_;
+  std::size_t entry_bytes_ = 0;
+};
+
+// The caller adds the entries in the order of their names.
+class PageBuilder {
+ public:
+  PageBuilder() = default;
+  // Takes the context of `original`, so that its entries can be copied.
+  explicit PageBuilder(const Page& original) : context_(original.context_) {
+    entries_.reserve(original.bytes_.size() + 64);
+  }
+
+  void copy(const Page& original, std::size_t first, std::size_t end);
+  void add(ByteView name, const auto& write_entry) {
+    entry_.clear();
+    write_entry(KeyWriter(entry_, context_));
+    put_bytes(entries_, name);
+    put_bytes(entries_, entry_);
+  }
+  std::size_t entry_bytes() const { return entries_.size(); }
+
+  KeyWriter header() { return {header_, context_}; }
+  std::string finish() const;
+
+ private:
+  KeyContext context_;
+  std::string header_, entries_, entry_;
+};
+
+}  // namespace capstan::ap
