@@ -43,11 +43,8 @@ class RowPair {
     Executed done;
     ReplicaData store(*pair_.replicas[0], pair_.tables[0], done);
     run_data(store, {std::move(args)});
-    if ((writes_ += done.last.sequence.value - std::exchange(last_, done.last.sequence.value)) <
-        kBatch) {
-      return;
-    }
-    writes_ = 0;
+    if (done.last.sequence.value < last_sent_ + kBatch) return;
+    last_sent_ = done.last.sequence.value;
     pair_.replicas[0]->receive({2}, pair_.replicas[1]->beat({1}));
     std::optional<Delta> delta = pair_.turn(0);
     if (!delta) return;
@@ -56,7 +53,7 @@ class RowPair {
   }
 
   Pair pair_;
-  std::uint64_t writes_ = 0, last_ = 0;
+  std::uint64_t last_sent_ = 0;
   std::string value_ = std::string(16, 'v');
 };
 

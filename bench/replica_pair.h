@@ -53,7 +53,7 @@ struct Pair {
     return out;
   }
   Delta write_batch(std::size_t i, std::uint64_t first_key) {
-    for (int k = 0; k < kBatch; ++k) {
+    for (std::uint64_t k = 0; k < kBatch; ++k) {
       replicas[i]->write("key-" + std::to_string(10'000'000 + first_key + k),
                          std::string(256, 'v'));
     }

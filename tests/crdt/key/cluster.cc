@@ -172,7 +172,7 @@ std::int64_t Cluster::next_amount(std::size_t at, const std::string& element) co
     return event->amount != 0 && event->element == element && event->id / kEventsPerActor == actor;
   });
   if (used == kIncrementsPerActor) return 0;
-  return std::int64_t{1} << (static_cast<int>(actor) * kIncrementsPerActor + used);
+  return std::int64_t{1} << (static_cast<std::int64_t>(actor) * kIncrementsPerActor + used);
 }
 
 bool Cluster::can_run(std::size_t at, const Command& command) const {
