@@ -32,6 +32,7 @@ target_compile_options(capstan_ap_harness PRIVATE -O1 -fno-exceptions)
 
 capstan_library(capstan_key_model capstan_crdt)
 capstan_unit(capstan_key_model all FILES crdt/key/*.cc EXCEPT crdt/key/*_test.cc)
+target_compile_options(capstan_key_model PRIVATE ${CAPSTAN_SIMULATED_OPTIONS})
 
 capstan_library(capstan_model capstan_core)
 capstan_unit(capstan_model all FILES model/*.cc EXCEPT model/*_test.cc model/main.cc)

@@ -290,7 +290,11 @@ void KeyCommand::put(std::string_view element, std::string value) {
   const KeyView before(head_, cells_);
   const KeyRegister& old = cells_.get(kOwnCell).reg;
   Dot origin = existed_ ? Dot() : tag_.dot;
-  if (old.is_shown(before.visible())) origin = old.origin;
+  if (old.is_shown(before.visible())) {
+    origin = old.origin;
+  } else if (old.is_shown(head_.retained()) && !key_mutants::overwritten_string_unlisted) {
+    loss_ = {KeyLoss::Cause::kExpiry, {}, old.tag.dot, {old.value}};
+  }
   write(kOwnCell, {tag_, origin, false, std::move(value)});
   if (before.deadline() != KeyTtl::kNoDeadline && !key_mutants::edit_omits_ttl) {
     renew(before.deadline(), before.lease());

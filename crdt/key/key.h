@@ -149,6 +149,9 @@ class KeyCommand {
 
   // As key_delta() for a replica that lacks only this command, but without a scan.
   KeyState delta() const;
+  // The string that put() has overwritten although its expiry is unverified. The caller must log
+  // it.
+  const std::optional<KeyLoss>& loss() const { return loss_; }
 
  private:
   void write(std::string_view element, KeyRegister reg);
@@ -160,6 +163,7 @@ class KeyCommand {
   VersionVector before_;
   bool existed_;
   std::vector<std::string> elements_;  // that it has written
+  std::optional<KeyLoss> loss_;
 };
 
 }  // namespace capstan

@@ -33,6 +33,7 @@ TEST_CASE("mutants: every broken rule of an AP key is caught") {
                        &unverified_clock_trusted,
                        &early_expiry_stays,
                        &unverified_expiry_frees,
+                       &overwritten_string_unlisted,
                        &freeing_drops_tag,
                        &freed_value_not_fetched,
                        &total_not_fetched,

@@ -182,12 +182,22 @@ bool Cluster::can_run(std::size_t at, const Command& command) const {
   return true;
 }
 
+// Whether a corrected clock would show a string that the replica does not show now.
+bool Cluster::may_be_restored(std::size_t at) const {
+  Oracle oracle = oracle_;
+  Oracle::Node node = replicas_[at].node;
+  if (oracle.expect(node.known).element("").shows_value) return false;
+  oracle.settle(node, {});
+  return oracle.expect(node.known).element("").shows_value;
+}
+
 const char* Cluster::run(std::size_t at, const Command& command) {
   if (const char* broken = settle(at)) return broken;
   Replica& one = replicas_[at];
   Call call{command, view(at).exists(), stamp_of(++one.stamp, one.node.actor), 0, next_dot(at)};
   if (command.op == Op::kAdd) call.amount = next_amount(at, command.element);
   const VersionVector before = one.vector;
+  const bool overwrites = command.op == Op::kEdit && may_be_restored(at);
   KeyCommand write(one.key.open(), {{call.stamp}, call.write_id});
   apply(write, call, clock(at).now);
   oracle_.run(one.node, call, clock(at).now);
@@ -195,6 +205,8 @@ const char* Cluster::run(std::size_t at, const Command& command) {
 
   const bool removes = command.op == Op::kRemove || command.op == Op::kDelete;
   every_write_had_ttl_ &= command.ttl != kPersist && (command.ttl != 0 || removes);
+  if (write.loss().has_value() != overwrites) return "an overwritten string is not listed";
+  counts_.losses += overwrites ? 1 : 0;
   if (write.delta() != one.key.delta_for(before)) return "the delta of a command is incomplete";
   for (const KeyState delta = write.delta(); const auto& [element, cell] : delta.cells) {
     if (!element.empty() && element != command.element) return "a delta has another element";

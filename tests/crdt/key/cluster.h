@@ -85,6 +85,7 @@ class Cluster {
   Dot next_dot(std::size_t at) const;
   void wrote(std::size_t at);
   std::int64_t next_amount(std::size_t at, const std::string& element) const;
+  bool may_be_restored(std::size_t at) const;
   const char* receive(const Message& message);
   const char* after_step(std::size_t at);
   const char* after_background(std::size_t at, const std::string& read_before);

@@ -273,6 +273,10 @@ const std::vector<Scenario> kScenarios{
            .on(kB, {hset("seen")}).free(kB).reads(kB, "seen=b forever")
            .verify(kB).reads(kB, "seen=b user=a for 5").heal().all_read("seen=b user=a for 5").end();
      }},
+    {"an edit under a fast clock lists the string that it replaces", [] {
+       return Story().on(kA, {set_ex(5)}).heal().restart(kB, 9).on(kB, {kAppend}).has_losses(true)
+           .verify(kB).heal().all_read("=b forever").end();
+     }},
 };
 // clang-format on
 
