@@ -93,7 +93,7 @@ class Oracle {
   void run(Node& node, const Call& call, std::int64_t now);
   void settle(Node& node, KeyClock clock);
   void receive(Node& node, const Events& theirs, KeyClock clock);
-  // An old copy can renew what the others have deleted for good. Only in such a history does the
+  // An old copy can renew what the others have collected. Only in such a history does the
   // oracle need to know what garbage collection has deleted.
   void finalize(Node& node, const Events& writes, bool ends_ttls);
 
