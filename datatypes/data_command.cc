@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <array>
 #include <cmath>
+#include <exception>
 #include <iterator>
 #include <map>
 #include <utility>
@@ -10,6 +11,7 @@
 #include "core/util/check.h"
 #include "core/util/limits.h"
 #include "core/util/sliced_containers.h"
+#include "datatypes/batch_read.h"
 #include "datatypes/data_bounded.h"
 #include "datatypes/data_elements.h"
 #include "datatypes/data_expiry.h"
@@ -225,12 +227,38 @@ DataResult checked_listing(const DataStore& store, std::vector<DataResult> pairs
   return {std::move(pairs)};
 }
 
+std::vector<DataResult> list_by_index(const DataStore& store, const CollectionIndex& index,
+                                      ByteView from, ByteView to, std::size_t limit) {
+  std::vector<DataResult> all;
+  std::exception_ptr thrown;  // by an exceeded budget; it must not pass through an engine's scan
+  if (const BatchRead* read = store.context().batch_read) read->before_scan(store, std::nullopt);
+  index.each_key(from, to, [&](ByteView key, std::string_view type) {
+    try {
+      store.charge_work(kLookupCost + key.size());
+      if (type.empty()) return true;
+      store.charge_memory(kElementCost + key.size());
+      all.push_back({std::string(key)});
+      all.push_back({std::string(type)});
+      return all.size() < 2 * limit;
+    } catch (...) {
+      thrown = std::current_exception();
+      return false;
+    }
+  });
+  if (thrown) std::rethrow_exception(thrown);
+  return all;
+}
+
 // LIST from to limit [pattern]: keys and their types, in turns. `to` empty: to the end.
 DataResult list(DataStore& store, const Args& args) {
   const std::string &from = args[1], &to = args[2];
   const auto limit = static_cast<std::size_t>(integer(args[3]).value_or(0));
   std::map<std::string, std::string_view> keys;
   if (limit == 0) return {std::vector<DataResult>()};
+  if (const CollectionIndex* index = store.context().collection_index) {
+    return checked_listing(store, list_by_index(store, *index, from, to, limit),
+                           std::span(args).subspan(kListPatternAt));
+  }
   const std::string end(kElementArea);
   store.names(from, to.empty() ? end : std::min(to, end), [&](ByteView key) {
     if (!store.context().expires() || !has_ended(store, std::string(key)))

@@ -13,6 +13,7 @@
 #include "core/util/concat.h"
 #include "core/util/limits.h"
 #include "core/util/sliced_containers.h"
+#include "datatypes/collection_index.h"
 #include "datatypes/data_command.h"
 #include "datatypes/element.h"
 #include "datatypes/expiry.h"
@@ -59,7 +60,8 @@ inline std::optional<std::int64_t> integer(const std::string& text) {
   std::int64_t value = 0;
   const auto [end, problem] = std::from_chars(text.data(), text.data() + text.size(), value);
   if (problem != std::errc() || end != text.data() + text.size()) return std::nullopt;
-  return text.size() > 1 && text[text[0] == '-' ? 1 : 0] == '0' ? std::nullopt : std::optional(value);
+  return text.size() > 1 && text[text[0] == '-' ? 1 : 0] == '0' ? std::nullopt
+                                                                : std::optional(value);
 }
 
 // In any case of letters; `word` is in lower case.
@@ -111,6 +113,9 @@ class Elements {
   std::size_t size() const { return size_in(store_.table()); }
   // Charges nothing.
   std::size_t size_in(const Table& table) const {
+    if (const CollectionIndex* index = store_.context().collection_index) {
+      return index->size_of(name_);
+    }
     if (counted_at_ != table.changes()) size_ = tally_of(table, name_);
     counted_at_ = table.changes();
     return size_;
@@ -120,6 +125,9 @@ class Elements {
   bool usable() const {
     if (size() > 0) return true;
     if (store_.get(key_)) return false;
+    if (const CollectionIndex* index = store_.context().collection_index) {
+      return !index->has_collection(key_);
+    }
     CollectionSizes sizes(key_, generation_);
     return std::ranges::none_of(types_in(store_), [&](DataType other) {
       return other != type_ && sizes.of(store_.table(), other) > 0;
@@ -244,6 +252,9 @@ bool each_row_of_some(DataStore& store, const std::string& key, std::size_t& lef
 }
 
 inline bool has_collection(const DataStore& store, const std::string& key) {
+  if (const CollectionIndex* index = store.context().collection_index) {
+    return index->has_collection(key);
+  }
   if (collections(store.table()) == 0) return false;
   CollectionSizes sizes(key, generation_of(store, key));
   return std::ranges::any_of(types_in(store),

@@ -39,8 +39,9 @@ void set_deadline(DataStore& store, const std::string& key, std::int64_t deadlin
 
 CollectionKind collection_kind(const DataStore& store, const std::string& key) {
   const std::string sketch = collection_name(key, DataType::kSketch, generation_of(store, key));
-  return tally_of(store.table(), sketch) > 0 ? CollectionKind::kHyperLogLog
-                                             : CollectionKind::kOther;
+  const CollectionIndex* index = store.context().collection_index;
+  const std::size_t size = index ? index->size_of(sketch) : tally_of(store.table(), sketch);
+  return size > 0 ? CollectionKind::kHyperLogLog : CollectionKind::kOther;
 }
 
 }  // namespace

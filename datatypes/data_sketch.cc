@@ -27,6 +27,8 @@ void read_into(const DataStore& store, const Elements& sketch, HyperLogLog& regi
 // The charges do not depend on the cache, which differs between members.
 std::int64_t estimate_of(const DataStore& store, const Elements& sketch) {
   RowCache& cache = store.unmetered().table().summaries();
+  // The deadline of a key can pass without a write.
+  if (store.context().collection_index != nullptr && sketch.size() == 0) return 0;
   if (const std::optional<ByteView> known = cache.find(sketch.name())) {
     const auto estimate = static_cast<std::int64_t>(Reader(*known).u64());
     ElementOrder(store, sketch).charge_each();

@@ -22,7 +22,8 @@
 
 namespace capstan {
 
-class BatchRead;  // datatypes/batch_read.h
+class BatchRead;        // datatypes/batch_read.h
+class CollectionIndex;  // datatypes/collection_index.h
 
 class DataContext {
  public:
@@ -72,7 +73,8 @@ class DataContext {
   // Names the keyspace event of the list rows that change next. Empty: it follows from each row.
   virtual void name_list_event(std::string_view /*event*/) {}
 
-  const BatchRead* batch_read = nullptr;  // set while the command runs as one
+  const BatchRead* batch_read = nullptr;              // set while the command runs as one
+  const CollectionIndex* collection_index = nullptr;  // replaces the counts and orders of table()
 };
 
 // A row is a plain key or an element (datatypes/element.h).

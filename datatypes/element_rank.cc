@@ -43,13 +43,31 @@ std::string end_of_score(double score) {
   return end;
 }
 
+// An exceeded budget throws, and an exception must not pass through an engine's scan.
+void ElementOrder::StoredOrder::walk(const Table& /*table*/, std::size_t skip, bool backwards,
+                                     const CountedTree::KeyVisitor& visit) const {
+  std::exception_ptr thrown;
+  const auto guarded = [&](ByteView key) {
+    try {
+      return visit(key);
+    } catch (...) {
+      thrown = std::current_exception();
+      return false;
+    }
+  };
+  index->walk(collection, skip, backwards, std::cref(guarded));
+  if (thrown) std::rethrow_exception(thrown);
+}
+
 ElementOrder::ElementOrder(const DataStore& store, const Elements& elements)
     : store_(store),
       table_(store.table()),
       collection_(elements.name()),
       size_(elements.size_in(table_)) {
   if (size_ == 0) return;
-  if (static_cast<DataType>(collection_.back()) == DataType::kList) {
+  if (const CollectionIndex* stored = store.context().collection_index) {
+    index_ = StoredOrder{stored, collection_};
+  } else if (static_cast<DataType>(collection_.back()) == DataType::kList) {
     index_.emplace(std::in_place_type<ListIndex>, table_, collection_);
   } else {
     index_ = rank_index_of(table_, collection_);

@@ -49,7 +49,17 @@ class ElementOrder {
   std::vector<std::string> at(std::span<const std::size_t> ranks) const;
 
  private:
-  using Index = std::variant<CountedTree, ListIndex>;
+  struct StoredOrder {
+    const CollectionIndex* index;
+    ByteView collection;
+
+    std::size_t rank(const Table& /*table*/, ByteView key) const {
+      return index->rank(collection, key);
+    }
+    void walk(const Table& /*table*/, std::size_t skip, bool backwards,
+              const CountedTree::KeyVisitor& visit) const;
+  };
+  using Index = std::variant<CountedTree, ListIndex, StoredOrder>;
   struct Ranks {
     std::size_t begin, end;
   };

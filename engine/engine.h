@@ -1,6 +1,6 @@
-// Engine: one of the two ways to hold a key. cp/engine/engine.h and ap/engine/engine.h implement it; node/ routes
-// by keyspace rule; net/ feeds it; tests/sim runs the same code on simulated time, disk and
-// network.
+// Engine: one of the two ways to hold a key. cp/engine/engine.h and ap/engine/engine.h implement
+// it; node/ routes by keyspace rule; net/ feeds it; tests/sim runs the same code on simulated time,
+// disk and network.
 //
 // A shell drives it in turns. Nothing leaves between begin_turn() and end_turn(): all commands of a
 // turn share one log entry and one group on disk, all frames to a peer one write.
@@ -32,13 +32,14 @@
 
 namespace capstan {
 
-class ClockOffsets;  // core/util/clock_offsets.h
-class Auth;  // engine/auth.h
+class ClockOffsets;   // core/util/clock_offsets.h
+class Auth;           // engine/auth.h
 class MemtableUsage;  // engine/memtable_usage.h
 class RowLoader;      // engine/row_loader.h
 class Tokens;         // engine/token.h
 
-// CP: when history is compacted without being asked (cp/engine/auto_compaction.h); at most one of the two.
+// CP: when history is compacted without being asked (cp/engine/auto_compaction.h); at most one of
+// the two.
 struct CompactionRule {
   Micros keep_for = 0;               // 0: not by age
   std::uint64_t keep_revisions = 0;  // 0: not by number
@@ -65,13 +66,14 @@ struct EngineConfig {
   std::size_t log_window_bytes = kLogWindowBytes;  // CP: entries kept in memory behind a checkpoint
   // CP: the most WAL that is kept for a member that catches up, unless the data is larger.
   std::uint64_t log_retention_bytes = std::uint64_t{2} << 30;
-  std::size_t sync_list_keys = kSyncListKeys;      // AP: listed in one turn for a full join
+  std::size_t sync_list_keys = kSyncListKeys;            // AP: listed in one turn for a full join
   std::size_t sync_deleted_keys = kCollectedDeletesMax;  // AP: that a full sync lists
-  std::size_t sync_slice_bytes = kSyncSliceBytes;  // AP: of keys and values, about
-  std::size_t watch_all_max = kWatchAllMembersMax;   // AP: members; see core/util/limits.h
-  std::size_t push_all_max = kDirectPushMembersMax;  // AP: the same
-  Micros push_interval = kPushInterval;              // AP: the least, while writes go on
-  Micros commit_notice_delay = 0;                    // CP: see cp/engine/commit_notices.h
+  bool stores_keys = false;                              // AP: see ap::ReplicaOptions
+  std::size_t sync_slice_bytes = kSyncSliceBytes;        // AP: of keys and values, about
+  std::size_t watch_all_max = kWatchAllMembersMax;       // AP: members; see core/util/limits.h
+  std::size_t push_all_max = kDirectPushMembersMax;      // AP: the same
+  Micros push_interval = kPushInterval;                  // AP: the least, while writes go on
+  Micros commit_notice_delay = 0;                        // CP: see cp/engine/commit_notices.h
   WatchBounds watches;
   RequestLimits request_limits = {};
   InputLimits input_limits = {};
@@ -108,9 +110,9 @@ struct EngineConfig {
 struct Recovered {
   std::vector<RecoveredRecord> records;  // of the WAL, oldest first
   bool fresh = true;                     // nothing was ever written here
-  std::string impaired;                  // not empty: records are missing (core/storage/wal.h), and why
-  std::uint64_t impaired_position = 0;   // `records` below it came before what is missing
-  std::uint64_t impaired_last = 0;       // `records` from it on came after all that is missing
+  std::string impaired;  // not empty: records are missing (core/storage/wal.h), and why
+  std::uint64_t impaired_position = 0;  // `records` below it came before what is missing
+  std::uint64_t impaired_last = 0;      // `records` from it on came after all that is missing
   // From what is missing: not to be applied, only remembered.
   std::vector<RecoveredRecord> salvaged;
 };

@@ -78,13 +78,17 @@ void KeyEvents::say_once(ByteView key, std::string_view what) {
 
 void KeyEvents::changed(const Table& table, ByteView row, bool was, How how) {
   if (!wanted_ || how == How::kReclaimed) return;
-  const std::size_t before = all_.size();
-  describe(table, row, was, how);
-  if (was || all_.size() <= before) return;
-  all_[before].creates = !is_element(row) || tally_of(table, collection_prefix(row)) == 1;
+  changed(row, was, how, is_element(row) ? tally_of(table, collection_prefix(row)) : 0);
 }
 
-void KeyEvents::describe(const Table& table, ByteView row, bool was, How how) {
+void KeyEvents::changed(ByteView row, bool was, How how, std::uint64_t size) {
+  const std::size_t before = all_.size();
+  describe(row, was, how, size);
+  if (was || all_.size() <= before) return;
+  all_[before].creates = !is_element(row) || size == 1;
+}
+
+void KeyEvents::describe(ByteView row, bool was, How how, std::uint64_t size) {
   const bool is = how == How::kPut || how == How::kAdded;
   const std::string_view gone = how == How::kEnded ? "expired" : "del";
   if (!was && !is) return;
@@ -94,10 +98,9 @@ void KeyEvents::describe(const Table& table, ByteView row, bool was, How how) {
   const Collection of = collection_of(row);
   if (!is_client_collection(collection_prefix(row))) return;  // the store's own
   if (of.type == DataType::kStream) {
-    const std::uint64_t rows = tally_of(table, collection_prefix(row));
     if (!list_event_.empty()) return say_once(of.key, list_event_);
-    if (rows == 1 && !was) say_once(of.key, "xadd");  // it is being copied
-    if (rows == 0) say_once(of.key, gone);
+    if (size == 1 && !was) say_once(of.key, "xadd");  // it is being copied
+    if (size == 0) say_once(of.key, gone);
     return;
   }
   Words words = words_of(of.type);
@@ -119,7 +122,7 @@ void KeyEvents::describe(const Table& table, ByteView row, bool was, How how) {
     return;
   }
   if (how == How::kErased) say_once(of.key, words.erased);
-  if (tally_of(table, collection_prefix(row)) == 0) say_once(of.key, gone);
+  if (size == 0) say_once(of.key, gone);
 }
 
 void KeyEvents::given_moment(ByteView key, bool stays) {

@@ -49,9 +49,13 @@ class KeyEvents {
   void want(bool on) { wanted_ = on; }
   bool wanted() const { return wanted_; }
 
-  // A row (datatypes/element.h) has changed, and the tallies in `table` know it. `was`: it was there.
-  // What several rows of one collection say in one go is said once.
+  // A row (datatypes/element.h) has changed, and the tallies in `table` know it. `was`: it was
+  // there. What several rows of one collection say in one go is said once.
   void changed(const Table& table, ByteView row, bool was, How how);
+  // The same for a store without tallies. `size` is that of the row's collection after the change.
+  void changed(ByteView row, bool was, How how, std::uint64_t size);
+  // A collection has lost all its elements in one write.
+  void removed(ByteView key, bool expired) { say_once(key, expired ? "expired" : "del"); }
   // A key has been given a time to live, or, `stays`, is rid of it.
   void given_moment(ByteView key, bool stays);
   // Names the event of the list rows that change next, because a row does not show whether it was
@@ -77,7 +81,7 @@ class KeyEvents {
 
  private:
   void say(ByteView key, std::string_view what) { all_.push_back({std::string(key), what}); }
-  void describe(const Table& table, ByteView row, bool was, How how);
+  void describe(ByteView row, bool was, How how, std::uint64_t size);
   void say_once(ByteView key, std::string_view what);
   bool said_last(ByteView key, std::string_view what) const;  // by this command
 
@@ -87,8 +91,8 @@ class KeyEvents {
   std::string_view list_event_;
 };
 
-// Their streams are those of core/api/watch.h: an event is a put whose value is the word, and revisions
-// count events.
+// Their streams are those of core/api/watch.h: an event is a put whose value is the word, and
+// revisions count events.
 class KeyListeners {
  public:
   KeyListeners(WatchBounds bounds, std::function<ReplyHeader()> header)

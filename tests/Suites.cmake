@@ -186,6 +186,13 @@ foreach(source IN LISTS sources)
   capstan_doctest_suite(${source})
 endforeach()
 
+# The engine's tests again, with each key stored as one CRDT. The suite `rows` describes only the
+# other layout.
+capstan_suite(ap/engine/as_keys LABELS unit SECONDS 40
+  COMMAND env CAPSTAN_TEST_KEY_LAYOUT=1 CAPSTAN_SHARE=20 ${CMAKE_CROSSCOMPILING_EMULATOR}
+    $<TARGET_FILE:ap_tests> --source-file=*tests/ap/engine/* --source-file-exclude=*key_layout*
+    --test-suite-exclude=rows)
+
 # ---- Fuzzers
 
 # An input may take 5 s and allocate 64 MiB at a time. The process limit leaves room for ASan's

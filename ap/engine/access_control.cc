@@ -6,6 +6,7 @@
 #include <variant>
 
 #include "ap/engine/leases.h"
+#include "ap/engine/open_store.h"
 #include "engine/access.h"
 
 namespace capstan::ap {
@@ -43,8 +44,8 @@ std::optional<Refusal> AccessControl::denied(const Caller& caller, const Request
   const KeysOfLease keys_of = [this](std::int64_t lease) {
     if (!table_readable_) return std::vector<std::string>();
     Executed nothing;
-    ReplicaData store(replica_, table_, nothing);
-    return Leases(store).keys_of(lease);
+    OpenStore store(replica_, table_, nothing);
+    return Leases(*store).keys_of(lease);
   };
   return tokens_->denied(auth, caller, body, now, keys_of);
 }

@@ -112,7 +112,10 @@ ExplainResult explain(const Replica& replica, const Table& table, const Names& n
                       const std::string& key) {
   ExplainResult out;
   const auto id_of = [&](const Dot& dot) { return is_beginning(dot) ? "" : names.id(dot); };
-  const std::optional<Cell> cell = replica.load(key).transform(without_marks);
+  const auto load = [&](const std::string& row) {
+    return table.get(Space::kCell, row).transform(decode_cell);
+  };
+  const std::optional<Cell> cell = load(key).transform(without_marks);
   if (cell && cell->has_register()) {
     const Dot& dot = cell->tag.dot;
     out.parts.push_back(
@@ -125,13 +128,13 @@ ExplainResult explain(const Replica& replica, const Table& table, const Names& n
           {"counted", data::counter_text("0", slot.value(), slot.kind), names.id(slot.dot()), 0});
     }
   }
-  const std::optional<Cell> current = replica.load(generation_name(key));
+  const std::optional<Cell> current = load(generation_name(key));
   const std::uint64_t generation = current && current->live() ? std::stoull(current->value) : 0;
   for (const DataType type : kTypesWithoutStreams) {
     const std::uint64_t size = tally_of(table, collection_name(key, type, generation));
     if (size > 0) out.parts.push_back({std::string(name_of(type)), std::to_string(size), "", 0});
   }
-  if (const std::optional<Cell> row = replica.load(expiry_name(key))) {
+  if (const std::optional<Cell> row = load(expiry_name(key))) {
     const Dot content = content_of(cell);
     for (const Sibling& one : row->siblings.all()) {
       if (!one.value) continue;

@@ -5,6 +5,8 @@
 #include <utility>
 
 #include "ap/engine/engine_state.h"
+#include "ap/engine/key_data.h"
+#include "ap/engine/leases.h"
 #include "ap/engine/mutants.h"
 #include "core/util/limits.h"
 #include "core/util/trace.h"
@@ -28,6 +30,7 @@ ReplicaOptions replica_options(const EngineConfig& config, PeerStreams& streams)
   out.table_bytes_max = config.checkpoint_table_bytes + config.checkpoint_table_bytes / 4;
   out.push_all_max = config.push_all_max;
   out.seed = config.seed;
+  out.stores_keys = config.stores_keys;
   out.cluster_version = config.cluster_version;
   out.zone = config.zone;
   const GroupId group = ap_group(config.epoch);
@@ -88,7 +91,7 @@ Engine::Engine(EngineConfig config, Base& base, Disk& disk, Sender& sender, Reco
 }
 
 void Engine::expect(std::span<const ByteView> keys) const {
-  state_->table.expect(Space::kCell, keys);
+  if (!state_->replica.stores_keys()) state_->table.expect(Space::kCell, keys);
 }
 
 RowLoader Engine::row_loader() const { return RowLoader(state_->table); }
@@ -203,7 +206,8 @@ void Engine::State::end_keys() {
   if (!sweep() || served_ticks % (kSecond / kTick) != 0) return;
   summary.expiring_keys = replica.expiring_keys();
   reclaimer.resume();
-  if (present.front().id == config.self) requests.forget_lasting();
+  if (present.front().id != config.self) return;
+  replica.stores_keys() ? markers.advance() : requests.forget_lasting();
 }
 
 // The first reachable member sweeps, the others only what it leaves. Returns false if it could not
@@ -219,11 +223,17 @@ bool Engine::State::sweep() {
        .all_reachable = membership.all_reachable(),
        .may_be_tentative = config.cluster_version() >= ClusterVersion::k4 &&
                            !replica.has_staged_sync() && !mutants::expiry_awaits_all});
-  if (stop != Stop::kNo || !may_reclaim() || !checkpointer.has_room()) return false;
+  const bool may_write = stop == Stop::kNo && may_reclaim() && checkpointer.has_room();
+  if (!may_write && !replica.stores_keys()) return false;
   const auto rank = static_cast<std::size_t>(
       std::count_if(present.begin(), std::ranges::find(present, config.self, &Member::id),
                     [this](const Member& member) { return membership.reachable(member.id); }));
   const Micros delay = rank == 0 ? 0 : kLeft;
+  if (replica.stores_keys()) {
+    if (sweep_keys(upto - delay, rank, may_write))
+      next_sweep = clock.now().monotonic + kMillisecond;
+    return may_write;
+  }
   const auto may_expire = [&] {
     if (rank == 0 || mutants::standby_joins_backlog) return true;
     return standby.may_expire(reclaimer.first_overdue(upto - delay), rank, clock.now().monotonic);
@@ -238,6 +248,32 @@ bool Engine::State::sweep() {
   reclaimer.finalize(delay);
   if (reclaimer.is_exhausted()) next_sweep = clock.now().monotonic + kBacklogInterval;
   return prepared;
+}
+
+// Returns whether more work may be due.
+bool Engine::State::sweep_keys(Micros upto, std::size_t rank, bool may_write) {
+  if (may_write && !replica.is_publishing()) {
+    for (const std::string& lease : replica.take_merged_leases()) {
+      Executed done;
+      KeyData store(replica, table, done);
+      Leases(store).extend_keys(lease);
+    }
+  }
+  const bool has_work = replica.tombstones() > 0 || replica.may_expire(upto);
+  if (!has_work || stop >= Stop::kMark || !checkpointer.has_room()) return false;
+  if (!table.prepare_scan(Space::kOrder)) return true;
+  const auto is_left_over = [&] {
+    ExpiryStandby::RowsByKey overdue;
+    for (std::string& key :
+         replica.key_store().schedule().due(upto / kMillisecond, ExpiryStandby::kBacklogKeys)) {
+      overdue.emplace(std::move(key), 1);
+    }
+    return standby.may_expire(std::move(overdue), rank, clock.now().monotonic);
+  };
+  // The sync that is being published can hold a renewal.
+  const bool expires = may_write && !replica.is_publishing() && (rank == 0 || is_left_over());
+  const bool has_more = expires && replica.expire_keys(upto);
+  return replica.collect_keys(may_write, rank == 0) || has_more;
 }
 
 // ---- End of a turn ------------------------------------------------------------------------------
@@ -410,8 +446,7 @@ Beat Engine::State::beat_to(MemberId peer) const {
 // end: at rest the others would not say soon enough how late it is for them.
 void Engine::State::ask_if_due() {
   if (present.empty()) return;  // the members removed each other
-  const bool ends = present.front().id == config.self &&
-                    replica.moments().maybe_due(clock.now().wall / kMillisecond);
+  const bool ends = present.front().id == config.self && replica.may_expire(clock.now().wall);
   if ((!ends && !sessions.await_age()) || !membership.all_reachable()) return;
   const std::vector<MemberId> peers = members.peers();
   const std::uint64_t interval =
@@ -527,7 +562,10 @@ void Engine::restore_users(const std::optional<std::string>& saved) {
 RequestIds& Engine::request_ids() { return state_->request_ids; }
 const VersionVector& Engine::durable_vector() const { return state_->replica.durable_vector(); }
 const VersionVector& Engine::vector() const { return state_->replica.vector(); }
-bool Engine::expires() const { return state_->replica.moments().any(); }
+bool Engine::expires() const {
+  const Replica& replica = state_->replica;
+  return replica.moments().any() || replica.key_store().has_deadlines_or_markers();
+}
 
 Engine::Fingerprint Engine::fingerprint() const {
   const Replica& replica = state_->replica;

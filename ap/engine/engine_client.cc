@@ -93,7 +93,9 @@ class Engine::State::Submission {
           books(s.replica, s.table, s.names, may_stream, s.ledger_bytes, s.config.request_limits);
     });
   }
-  void operator()(const ExplainRequest& m) { tell(explain(s_.replica, s_.table, s_.names, m.key)); }
+  void operator()(const ExplainRequest& m) {
+    tell(explain(s_.replica, s_.rows.table(), s_.names, m.key));
+  }
   void operator()(const EpisodesRequest&) {
     tell(ap::episodes(s_.episodes.all(s_.table, s_.replica), s_.names));
   }
@@ -695,14 +697,14 @@ std::expected<std::unique_ptr<TableSnapshot>, Refusal> Engine::snapshot() {
 std::vector<Engine::PeerProgress> Engine::peer_progress() const {
   const State& s = *state_;
   std::vector<PeerProgress> peers;
-  const bool is_whole = s.jobs.running() ? s.replica.marks().awaited().empty() : !s.marks.awaits_contents(KeyBounds::between({}, {}));
+  const bool is_whole = s.jobs.running() ? s.replica.marks().awaited().empty()
+                                         : !s.marks.awaits_contents(KeyBounds::between({}, {}));
   for (const MemberId id : s.members.peers()) {
     // An unreachable member may have finished joining, unless this node has never seen it.
     if (!s.members.counts(id) && !s.membership.silent_ticks(id)) continue;
-    peers.push_back(
-        {s.names.member(id), s.membership.reachable(id), s.replica.met(id) && is_whole,
-         s.replica.held_by(id), s.replica.peers().at(id).claim.conflicts.total,
-         s.replica.conflicts().cursor_of(id)});
+    peers.push_back({s.names.member(id), s.membership.reachable(id), s.replica.met(id) && is_whole,
+                     s.replica.held_by(id), s.replica.peers().at(id).claim.conflicts.total,
+                     s.replica.conflicts().cursor_of(id)});
   }
   return peers;
 }
@@ -764,28 +766,25 @@ std::optional<CopyReport> Engine::report() const {
 
 void Engine::each_row(const std::string& from, const std::string& to,
                       const std::function<bool(const Row&)>& visit) const {
-  state_->jobs.finish();
-  state_->table.scan(Space::kCell, from, to, [&](ByteView name, ByteView bytes) {
-    const std::optional<Row> row =
-        export_row(state_->table, state_->replica, name, bytes, state_->config.cluster_version());
+  const Table& table = rows();
+  table.scan(Space::kCell, from, to, [&](ByteView name, ByteView bytes) {
+    const std::optional<Row> row = export_row(table, name, bytes, state_->config.cluster_version());
     return !row || visit(*row);
   });
 }
 
 bool Engine::find_row(const std::string& name, const std::function<void(const Row&)>& visit) const {
-  state_->jobs.finish();
-  const auto bytes = state_->table.get(Space::kCell, name);
+  const Table& table = rows();
+  const auto bytes = table.get(Space::kCell, name);
   if (!bytes) return false;
-  const std::optional<Row> row =
-      export_row(state_->table, state_->replica, name, *bytes, state_->config.cluster_version());
+  const std::optional<Row> row = export_row(table, name, *bytes, state_->config.cluster_version());
   if (row) visit(*row);
   return row.has_value();
 }
 
 void Engine::each_cell(const std::string& from,
                        const std::function<bool(ByteView, const Cell&)>& visit) const {
-  state_->jobs.finish();
-  state_->table.scan(Space::kCell, from, {}, [&](ByteView name, ByteView bytes) {
+  rows().scan(Space::kCell, from, {}, [&](ByteView name, ByteView bytes) {
     const bool of_no_client = is_element(name) && collection_of(name).key.empty();
     return of_no_client || visit(name, decode_cell(bytes));
   });
@@ -799,15 +798,16 @@ void Engine::each_outline(const std::string& from, const std::vector<MemberId>& 
   for (const MemberId member : away) everywhere.meet(replica.held_by(member));
   each_cell(from, [&](ByteView name, const Cell& cell) {
     const bool lacking = cell.has_register() && !everywhere.covers(cell.tag.dot);
-    return visit(name, lacking || cell.marked || !cell.counter.empty() ? outline_of(cell) : std::string());
+    return visit(
+        name, lacking || cell.marked || !cell.counter.empty() ? outline_of(cell) : std::string());
   });
 }
 
 void Engine::note_changes(bool on) { state_->replica.note_changes(on); }
 
 std::set<std::string> Engine::take_changed() {
-  state_->jobs.finish();
-  return with_dependents(state_->table, state_->replica.take_changed());
+  const Table& table = rows();
+  return with_dependents(table, state_->replica.take_changed());
 }
 
 void Engine::follow_rules(const std::vector<std::string>& fenced,

@@ -10,6 +10,7 @@
 #include "ap/engine/mutants.h"
 #include "ap/engine/removal_markers.h"
 #include "ap/engine/stranded_writes.h"
+#include "ap/key/row_place.h"
 #include "core/util/trace.h"
 
 namespace capstan::ap {
@@ -33,12 +34,20 @@ std::size_t record_misrouted(Replica& replica, const std::string& name, const Ce
       return later.actor.node == dot.actor.node && dot.actor < later.actor &&
              taken_along.covers(later.dot()) && !mutants::salvaged_slot_misrouted;
     };
+    const auto has_repaired_it = [&](const KeyHead::Writer& later) {
+      return later.actor.node == dot.actor.node && dot.actor < later.actor && later.repaired &&
+             taken_along.covers({later.actor, later.repaired});
+    };
+    const auto is_carried = [&] {
+      if (!replica.stores_keys()) return std::ranges::any_of(cell.counter.slots(), has_carried_it);
+      return std::ranges::any_of(replica.key_store().read(place_of(name).key)->head().writers(),
+                                 has_repaired_it);
+    };
     // An actor that took part in the cutover knew the keyspace. Its later writes are corrections.
     return taken_along.of(dot.actor) ||
            orphans.covers(has_sum ? Dot{dot.actor, kAllReported} : dot) ||
            is_remnant(replica, dot) ||
-           (!replica.bucket_vector(bucket_of(name)).covers(dot) &&
-            std::ranges::any_of(cell.counter.slots(), has_carried_it));
+           (!replica.bucket_vector(bucket_of(name)).covers(dot) && is_carried());
   };
   std::size_t count = 0;
   StrandedWrites stranded(Hlc::at(replica.wall()));
@@ -58,6 +67,22 @@ void delete_observed(Replica& replica, const std::string& name, const Cell& cell
   if (cell.siblings.live()) replica.assign(name, std::nullopt);
 }
 
+// The TTL of a key goes with its last cell.
+void evict_cell(Replica& replica, const std::string& name) {
+  if (is_expiry(name) && !is_marker_row(name)) return;
+  const RowPlace place = place_of(name);
+  replica.editor().evict(place.key, place.element);
+}
+
+void discard_cell(Replica& replica, const std::string& name, const Cell& cell, const Dot& winner) {
+  std::vector<Dot> writes;
+  for (const CounterSlot& slot : cell.counter.slots()) {
+    if (slot.live()) writes.push_back(slot.dot());
+  }
+  const RowPlace place = place_of(name);
+  replica.editor().discard(place.key, place.element, writes, winner);
+}
+
 // A marker stays for a later pass while it has additions. A removal that missed the cutover has
 // defeated nothing, because the addition is in the new keyspace.
 void evict_row(Replica& replica, const Table& table, const std::string& name, const Cell& cell,
@@ -65,17 +90,18 @@ void evict_row(Replica& replica, const Table& table, const std::string& name, co
   if (marks_additions(table, name) && !mutants::marker_evicted_first) return;
   for (const Dot& removal : defeating_removals(table, name)) {
     if (taken_along.covers(removal) || is_remnant(replica, removal)) {
-      return replica.discard_additions(name, removal);
+      return replica.stores_keys() ? discard_cell(replica, name, cell, removal)
+                                   : replica.discard_additions(name, removal);
     }
   }
-  delete_observed(replica, name, cell);
+  replica.stores_keys() ? evict_cell(replica, name) : delete_observed(replica, name, cell);
 }
 
 }  // namespace
 
 const Table& Engine::rows() const {
   state_->jobs.finish();
-  return state_->table;
+  return state_->rows.table();
 }
 
 void Engine::annotate(Loss& loss) const { state_->names.annotate(loss); }
@@ -109,8 +135,8 @@ bool Engine::evict_rows(const StoredRows& rows, const VersionVector& taken_along
   }
   if (!deletes || !s.replica.books().has_stored_misrouted(s.base)) return false;
   for (const auto& [name, cell] : rows) {
-    if (s.table.get(Space::kCell, name) != cell) continue;
-    evict_row(s.replica, s.table, name, decode_cell(cell), taken_along);
+    if (s.rows.table().get(Space::kCell, name) != cell) continue;
+    evict_row(s.replica, s.rows.table(), name, decode_cell(cell), taken_along);
     s.replica.cut_if_large();
   }
   return true;

@@ -25,6 +25,7 @@
 #include "ap/engine/importer.h"
 #include "ap/engine/job_queue.h"
 #include "ap/engine/level_gate.h"
+#include "ap/engine/marker_sweeper.h"
 #include "ap/engine/names.h"
 #include "ap/engine/prefix_set.h"
 #include "ap/engine/requests.h"
@@ -36,6 +37,7 @@
 #include "ap/gossip/membership.h"
 #include "ap/replica/recent_changes.h"
 #include "ap/replica/replica.h"
+#include "ap/replica/row_view.h"
 #include "datatypes/rank_index.h"
 #include "engine/watches.h"
 
@@ -76,6 +78,7 @@ struct Engine::State {
   bool may_reclaim() const;
   void end_keys();
   bool sweep();
+  bool sweep_keys(Micros upto, std::size_t rank, bool may_write);
   void advance_publication();
   void finish_merge();
   bool pushes_now();
@@ -131,6 +134,7 @@ struct Engine::State {
   Membership membership;                    // which members are reachable
   MarkResolver marks{replica, table};
   Reclaimer reclaimer{replica, table, marks};
+  MarkerSweeper markers{replica};
   ExpiryHorizon horizon;
   Requests requests{replica,
                     table,
@@ -148,6 +152,7 @@ struct Engine::State {
   Watches watches{recent, config.watches, [this] { return header(); }};
   KeyListeners listeners{config.watches, [this] { return header(); }};
   Names names{table};
+  RowView rows{table};
   std::shared_ptr<std::size_t> ledger_bytes = std::make_shared<std::size_t>();  // of LedgerStreams
   Episodes episodes;
   FatesSearches searches{replica, table};
@@ -174,9 +179,9 @@ struct Engine::State {
   std::vector<Member> present;     // as of members_version
   std::uint64_t members_version = 0;
   std::uint64_t bad_messages = 0;
-  std::vector<KeyEvent> told;        // durable since the last turn
-  std::uint64_t asked = 0;           // the tick at which all peers were last asked for a heartbeat
-  Micros pushed_at = 0;              // when this node last pushed its writes
+  std::vector<KeyEvent> told;  // durable since the last turn
+  std::uint64_t asked = 0;     // the tick at which all peers were last asked for a heartbeat
+  Micros pushed_at = 0;        // when this node last pushed its writes
   ExpiryStandby standby;
   std::optional<Micros> next_sweep;  // set while the reclaimer has a backlog
 

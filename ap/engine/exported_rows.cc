@@ -16,8 +16,8 @@
 namespace capstan::ap {
 namespace {
 
-std::optional<Engine::Row> export_expiry(const Table& table, const Replica& replica, ByteView name,
-                                         const Cell& cell, ClusterVersion version) {
+std::optional<Engine::Row> export_expiry(const Table& table, ByteView name, const Cell& cell,
+                                         ClusterVersion version) {
   if (data::removal_of(name)) {
     if (version >= ClusterVersion::k3) return Engine::Row{name, {}};
     // An older member would ignore the outline, and would count the defeated additions as rows.
@@ -25,7 +25,8 @@ std::optional<Engine::Row> export_expiry(const Table& table, const Replica& repl
   }
   const std::string of(name.substr(expiry_set().size()));
   if (is_client_collection(of)) return Engine::Row{name, "0"};  // it is retired
-  const auto moment = latest_moment(cell, content_of(replica.load(of)));
+  const auto moment =
+      latest_moment(cell, content_of(table.get(Space::kCell, of).transform(decode_cell)));
   if (!moment || moment->ms >= kNever) return std::nullopt;
   if (!moment->open() && has_survivors(table, of, applicable_moments(table, of))) {
     return Engine::Row{name, {}, "a deleted or expired key is still being removed"};
@@ -50,12 +51,12 @@ std::vector<std::pair<LwwTag, std::string>> values_under(const Table& table,
 
 }  // namespace
 
-std::optional<Engine::Row> export_row(const Table& table, const Replica& replica, ByteView name,
-                                      ByteView bytes, ClusterVersion version) {
+std::optional<Engine::Row> export_row(const Table& table, ByteView name, ByteView bytes,
+                                      ClusterVersion version) {
   if (is_tombstone(bytes)) return std::nullopt;
-  if (replica.moments().any() && is_defeated(table, name)) return std::nullopt;
+  if (is_defeated(table, name)) return std::nullopt;
   const Cell cell = decode_cell(bytes);
-  if (is_expiry(name)) return export_expiry(table, replica, name, cell, version);
+  if (is_expiry(name)) return export_expiry(table, name, cell, version);
   Engine::Row row{name, text_of(cell, name)};
   if (const auto values = values_under(table, data::siblings_prefix(name)); values.size() > 1) {
     using enum Engine::Row::Sibling;

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "ap/replica/key_ledger.h"
 #include "core/util/limits.h"
 
 namespace capstan::ap {
@@ -47,13 +48,27 @@ bool FatesSearch::advance(Replica& replica, const Table& table) {
 bool FatesSearch::read_cells(const Replica& replica, const Table& table) {
   std::size_t count = 0;
   bool more = false;
-  table.scan(Space::kCell, next_key_, {}, [&](ByteView key, ByteView bytes) {
+  const auto read_row = [&](ByteView key, ByteView bytes) {
     if (++count > kCellsAtOnce) {
       next_key_ = key;
       more = true;
       return false;
     }
     each_fate(key, decode_cell(bytes), [&](const Dot& dot, WriteFate fate) { note(dot, fate); });
+    return true;
+  };
+  if (!reads_keys_) table.scan(Space::kCell, next_key_, {}, read_row);
+  if (more) return false;
+  if (!std::exchange(reads_keys_, true)) next_key_.clear();
+  each_stored_key(table, std::string(next_key_), {}, [&](const StoredKey& key) {
+    if ((more = count > kCellsAtOnce)) {
+      next_key_ = key.name();
+      return false;
+    }
+    each_fate(key, [&](const Dot& dot, WriteFate fate) {
+      ++count;
+      note(dot, fate);
+    });
     return true;
   });
   if (more) return false;

@@ -54,7 +54,7 @@ class FatesSearch {
 
   std::vector<Part> parts_;
   std::string next_key_;
-  bool cells_read_ = false;
+  bool reads_keys_ = false, cells_read_ = false;
   std::size_t part_ = 0, at_ = 0;  // the next write to look up
 };
 

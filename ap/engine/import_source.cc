@@ -4,8 +4,11 @@
 
 #include "ap/replica/cell.h"
 #include "ap/replica/conflict_log.h"
+#include "ap/replica/key_store.h"
+#include "ap/replica/row_view.h"
 #include "ap/replica/user_rows.h"
 #include "ap/wire/packed.h"
+#include "core/storage/read_only_base.h"
 #include "core/util/check.h"
 #include "datatypes/element.h"
 #include "datatypes/expiry.h"
@@ -45,7 +48,22 @@ Result<ImportSource> ImportSource::open(const BaseView& store, std::optional<Ver
     return held->covers(dot) || !state.vector.covers(dot);
   };
   std::vector<std::string> moved_rows, expiry_rows;
-  read = store.scan(Space::kCell, {}, [&](ByteView name, ByteView value) {
+  const ViewedBase base(store);
+  const Table table(base, [&read](const Error& error) { read = std::unexpected(error); });
+  RowView view(table);
+  const Table& rows = view.table();
+  source.stores_keys_ = stores_keys(table);
+  each_stored_key(table, {}, {}, [&](const StoredKey& key) {
+    const auto is_missing = [&](const auto& one) { return !is_known({one.actor, one.last}); };
+    const std::string name(key.name()), owner = key_of_row(name);
+    if (std::ranges::any_of(key.head().writers(), is_missing) &&
+        (owner.empty() || !has_moved || !has_moved(owner))) {
+      source.rows_[bucket_of(name)].push_back(name);
+      source.bytes_[bucket_of(name)] += name.size() + bytes_of(whole_key(key.head(), key.cells()));
+    }
+    return true;
+  });
+  rows.scan(Space::kCell, {}, {}, [&](ByteView name, ByteView value) {
     const Cell cell = decode_cell(value);
     bool is_missing = false;
     cell.each_dot([&](const Dot& dot) { is_missing |= !is_known(dot); });
@@ -62,13 +80,14 @@ Result<ImportSource> ImportSource::open(const BaseView& store, std::optional<Ver
     } else if (is_of_client) {
       source.keys_.push_back(key);
     }
+    if (source.stores_keys_ && !is_about_users(row)) return true;
     source.rows_[bucket_of(name)].push_back(row);
     source.bytes_[bucket_of(name)] += name.size() + value.size();
     return true;
   });
   if (!read) return std::unexpected(read.error());
   const RowScan scan = [&](Space space, ByteView from, const Visitor& visit) {
-    if (read) read = store.scan(space, from, visit);
+    if (read) rows.scan(space, from, {}, visit);
   };
   StrandedWrites stranded(state.clock);
   const auto cell_of = [&](const std::string& row) {
@@ -136,6 +155,9 @@ Status ImportSource::each_request(std::uint64_t session, const Send& send,
                                   std::size_t slice_bytes) const {
   ImportRequest request{.session = {session}};
   put_vector(request.omitted, omitted_);
+  Status keys_read;
+  const ViewedBase base(*store_);
+  const Table table(base, [&](const Error& error) { keys_read = std::unexpected(error); });
   SyncSlice slice;
   slice.session = session;
   slice.vector = state_.vector;
@@ -157,6 +179,21 @@ Status ImportSource::each_request(std::uint64_t session, const Send& send,
     if (bytes > 0 && is_full && !flush(bucket, false)) return {};
     for (const std::string& row : rows_[bucket]) {
       if (bytes >= slice_bytes && !flush(bucket, true)) return {};
+      if (stores_keys_ && !is_about_users(row)) {
+        const StoredKey key(KeyRows(table), row);
+        for (KeyCursor cursor{true}; keys_read;) {
+          CellState& item = slice.cells.emplace_back();
+          item.key = row;
+          item.state = std::make_shared<KeyState>(
+              cursor.read(key.head(), key.cells(), {}, slice_bytes - bytes));
+          item.continues = cursor.next.has_value();
+          bytes += bytes_of(item);
+          if (!item.continues) break;
+          if (!flush(bucket, true)) return {};
+        }
+        if (!keys_read) return keys_read;
+        continue;
+      }
       Status read = store_->scan(Space::kCell, row, [&](ByteView name, ByteView value) {
         CAPSTAN_ASSERT(name == row);
         Cell cell = decode_cell(value);

@@ -69,7 +69,7 @@ class ImportSource {
   std::vector<std::string> keys_, moved_keys_;
   std::vector<Loss> moved_;
   std::size_t moved_bytes_ = 0;
-  bool changes_users_ = false;
+  bool changes_users_ = false, stores_keys_ = false;
 };
 
 }  // namespace capstan::ap

@@ -5,6 +5,7 @@
 
 #include "ap/engine/stranded_writes.h"
 #include "ap/replica/expiry_mark.h"
+#include "ap/replica/row_view.h"
 #include "ap/wire/mutants.h"
 #include "ap/wire/packed.h"
 #include "core/util/limits.h"
@@ -41,7 +42,11 @@ std::optional<Refusal> Importer::take_conflicts(const std::string& chunk) {
   for (Loss& loss : *losses) {
     if (loss.winner.tag.dot && loss.loser.tag.dot.actor.incarnation == 0 &&
         loss.winner.value == kRenewedAmount) {
-      const Cell cell = without_marks(replica_.load(loss.key).value_or(Cell()));
+      const Cell cell = without_marks(RowView(replica_.key_store().table())
+                                          .table()
+                                          .get(Space::kCell, loss.key)
+                                          .transform(decode_cell)
+                                          .value_or(Cell()));
       const Dot write = std::exchange(loss.winner.tag.dot, {});
       if (!has_restarted(cell, write) || mutants::renewed_amount_unlisted) continue;
     }
@@ -72,6 +77,11 @@ std::optional<Refusal> Importer::check(const SyncSlice& slice, const ImportReque
                           "this node lacks writes that the import builds on. Wait until the "
                           "cluster has converged.");
   }
+  const auto fits = [this](const CellState& cell) {
+    return cell.state ? cell.state->is_whole && replica_.key_store().holds(cell.key)
+                      : !replica_.key_store().holds(cell.key);
+  };
+  if (!std::ranges::all_of(slice.cells, fits)) return import_malformed();
   // Such a member can still correct the timestamps of its writes.
   const auto is_of_member = [this](const VersionVector::Entry& entry) {
     return !replica_.vector().covers({entry.first, entry.second}) &&

@@ -70,7 +70,7 @@ std::vector<std::string> Leases::keys_of(std::int64_t id, RequestBudget* budget)
     return budget == nullptr || budget->hold(kElementCost + keys.back().size());
   });
   std::erase_if(keys, [&](const std::string& key) {
-    const std::optional<Moment> moment = store_.given_moment(key);
+    const std::optional<ClientStore::Ttl> moment = store_.ttl_of(key);
     return !moment || moment->lease != id;
   });
   return keys;
@@ -80,9 +80,7 @@ std::optional<Reply> Leases::revoke(std::int64_t id) {
   if (!holds(id)) return none(id);
   std::vector<std::string> names = keys_of(id);
   names.push_back(name_of(id));
-  for (const std::string& name : names) {
-    data::each_row(store_, name, [&](const std::string& row) { store_.erase(row); });
-  }
+  for (const std::string& name : names) store_.revoke(name);
   return std::nullopt;
 }
 
@@ -121,13 +119,18 @@ LeasesResult Leases::all(RequestBudget& budget) const {
 }
 
 bool Leases::follow_lease(const std::string& key) {
-  const std::optional<Moment> own = store_.given_moment(key);
+  const std::optional<ClientStore::Ttl> own = store_.ttl_of(key);
   if (!own || own->lease == 0 || !holds(own->lease)) return false;
   // The key may belong to an expired grant of the same ID.
   if (!store_.has(member_name(own->lease, key)) && !mutants::grant_revives_keys) return false;
   const std::int64_t ends = store_.moment(name_of(own->lease)).value_or(0);
-  if (ends > own->ms) store_.give(key, ends, own->lease);
-  return ends > own->ms;
+  if (ends > own->deadline) store_.give(key, ends, own->lease);
+  return ends > own->deadline;
+}
+
+void Leases::extend_keys(const std::string& row) {
+  const auto id = static_cast<std::int64_t>(Reader(ByteView(row).substr(leases().size())).u64_be());
+  for (const std::string& key : keys_of(id)) follow_lease(key);
 }
 
 void Leases::hang(const std::string& key, std::int64_t id) {

@@ -14,13 +14,13 @@
 #include <string>
 #include <vector>
 
-#include "ap/engine/replica_data.h"
+#include "ap/engine/client_store.h"
 
 namespace capstan::ap {
 
 class Leases {
  public:
-  explicit Leases(ReplicaData& store) : store_(store) {}
+  explicit Leases(ClientStore& store) : store_(store) {}
 
   static std::string row_of(std::int64_t id);
   bool holds(std::int64_t id) const;
@@ -38,12 +38,15 @@ class Leases {
   // Gives `key` the deadline of its lease if that is later, as after a concurrent keep-alive.
   bool follow_lease(const std::string& key);
 
+  // The same for all live keys of the lease with this row.
+  void extend_keys(const std::string& row);
+
   static Reply none(std::int64_t id);
 
  private:
   void set_deadline(std::int64_t id, std::int64_t ms);
 
-  ReplicaData& store_;
+  ClientStore& store_;
 };
 
 }  // namespace capstan::ap

@@ -5,6 +5,8 @@
 
 #include "ap/engine/fates.h"
 #include "ap/replica/cell.h"
+#include "ap/replica/key_ledger.h"
+#include "ap/replica/key_store.h"
 #include "core/util/coding.h"
 #include "core/util/sliced_task.h"
 
@@ -48,6 +50,19 @@ LedgerStream::LedgerStream(Books& books, const Table& table, const Names& names,
     each_fate(key, decode_cell(bytes), [&](const Dot& dot, WriteFate fate) { into(fate)(dot); });
     return true;
   });
+  const auto add_key = [&](const StoredKey& key) {
+    std::set<std::pair<WriteFate, Dot>> writes;  // one can be in many cells
+    each_fate(key, [&](const Dot& dot, WriteFate fate) { writes.emplace(fate, dot); });
+    for (const auto& [fate, dot] : writes) {
+      if (books.fate(dot) != fate) into(fate)(dot);  // the others are added below
+    }
+  };
+  std::vector<std::string> large;  // a job cannot be suspended inside a scan's visitor
+  each_stored_key(table, {}, {}, [&](const StoredKey& key) {
+    key.cells().is_one_page() ? add_key(key) : void(large.emplace_back(key.name()));
+    return true;
+  });
+  for (const std::string& name : large) add_key(StoredKey(KeyRows(table), name));
   books.for_each_collected(into(WriteFate::kSurvived));
   books.for_each_expired(into(WriteFate::kExpired));
   books.for_each_superseded(into(WriteFate::kSuperseded));

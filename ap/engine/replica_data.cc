@@ -8,6 +8,7 @@
 
 #include "ap/wire/mutants.h"
 #include "core/util/sliced_task.h"
+#include "datatypes/data_elements.h"
 
 namespace capstan::ap {
 
@@ -24,6 +25,15 @@ void ReplicaData::erase(const std::string& name) {
 std::optional<Moment> ReplicaData::given_moment(const std::string& key) const {
   SlicedTask::count_work(2);
   return replica_.expiry_of(key);
+}
+
+std::optional<ClientStore::Ttl> ReplicaData::ttl_of(const std::string& key) const {
+  const std::optional<Moment> given = given_moment(key);
+  return given ? std::optional(Ttl{given->ms, given->lease}) : std::nullopt;
+}
+
+void ReplicaData::revoke(const std::string& key) {
+  data::each_row(*this, key, [&](const std::string& row) { erase(row); });
 }
 
 void ReplicaData::give(const std::string& key, std::int64_t ms, std::int64_t lease) {

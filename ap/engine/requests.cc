@@ -5,8 +5,10 @@
 #include <variant>
 
 #include "ap/engine/deferred_expiry.h"
+#include "ap/engine/key_requests.h"
 #include "ap/engine/leases.h"
 #include "ap/engine/mutants.h"
+#include "ap/engine/open_store.h"
 #include "ap/wire/mutants.h"
 #include "core/util/overloaded.h"
 #include "core/util/sliced_containers.h"
@@ -52,8 +54,8 @@ Executed Requests::run(const RequestBody& body) {
   done.at_quorum = at_quorum_;
   std::optional<Reply> no;
   ReplyBody& out = done.reply.body;
-  ReplicaData store(replica_, table_, done);
-  Leases leases(store);
+  OpenStore store(replica_, table_, done);
+  Leases leases(*store);
   const auto not_in_ap = [&no](const char* detail) { no = refused(Reason::kNotInAp, detail); };
   const Overloaded serve{
       [&](const RangeRequest& m) {
@@ -71,7 +73,8 @@ Executed Requests::run(const RequestBody& body) {
       },
       [&](const LeaseGrantRequest& m) {
         // Only a lease that exists refuses the grant.
-        if (m.id != 0 && !leases.holds(m.id)) reclaimer_.finish(Leases::row_of(m.id), false, budget_);
+        if (m.id != 0 && !leases.holds(m.id))
+          reclaimer_.finish(Leases::row_of(m.id), false, budget_);
         no = leases.grant(m, out.emplace<LeaseGrantResult>());
       },
       [&](const LeaseRevokeRequest& m) {
@@ -216,12 +219,14 @@ std::optional<Reply> Requests::refuse(const RangeRequest& request) const {
 std::optional<Reply> Requests::refuse(const PutRequest& request) const {
   if (request.lease != 0) {
     Executed nothing;
-    ReplicaData store(replica_, table_, nothing);
-    if (!Leases(store).holds(request.lease)) return Leases::none(request.lease);
+    OpenStore store(replica_, table_, nothing);
+    if (!Leases(*store).holds(request.lease)) return Leases::none(request.lease);
   }
   if (!request.ignore_value && !request.ignore_lease) return std::nullopt;
-  const std::optional<Cell> cell = replica_.load(request.key);
-  if (cell && cell->live() && !has_ended(request.key)) return std::nullopt;
+  Executed nothing;
+  if (OpenStore(replica_, table_, nothing)->has(request.key) && !has_ended(request.key)) {
+    return std::nullopt;
+  }
   return refused(Reason::kKeyNotFound,
                  "refused: key not found on this node; ignore_value and ignore_lease require an "
                  "existing key. Not applied.");
@@ -274,26 +279,36 @@ RangeResult Requests::range(const RangeRequest& request) {
   RangeResult out;
   VectorBuilder<KeyValue> found;
   const std::size_t keep_max = rows_to_keep(request);
-  scan(KeyBounds(request.range), [&](ByteView key, ByteView bytes) {
+  const auto take = [&](const auto& read) {
     ++out.count;
     if (request.count_only || found.size() >= keep_max) return true;
-    KeyValue kv = to_kv(key, decode_cell(bytes));
+    KeyValue kv = read();
     if (request.keys_only && request.sort_target != SortTarget::kValue)
       std::string().swap(kv.value);
     if (!passes_filters(request, kv)) return true;
     return budget_.hold(result_bytes(found.push_back(std::move(kv))));
-  });
+  };
+  Executed nothing;
+  if (replica_.stores_keys()) {
+    KeyData(replica_, table_, nothing)
+        .each_shown(KeyBounds(request.range), [&](const KeyData::Shown& shown) {
+          return budget_.read(kElementCost + shown.key.name().size()) &&
+                 (!shown.is_string() || take([&] { return shown.to_kv(); }));
+        });
+  } else {
+    scan(KeyBounds(request.range), [&](ByteView key, ByteView bytes) {
+      return take([&] { return to_kv(key, decode_cell(bytes)); });
+    });
+  }
   if (budget_.exceeded()) return {};
   out.kvs = found.take();
   if (out.count == 0 && request.range.end.empty()) {
-    Executed nothing;
     out.holds_collection =
-        data::holds_collection(ReplicaData(replica_, table_, nothing), request.range.key);
+        data::holds_collection(*OpenStore(replica_, table_, nothing), request.range.key);
   }
   out.more = sort_and_limit(request, out.kvs, std::identity());
   if (out.more) out.kvs.shrink_to_fit();
   if (replica_.moments().any()) {
-    Executed nothing;
     const ReplicaData store(replica_, table_, nothing);
     for (KeyValue& kv : out.kvs) {
       const std::optional<Moment> moment = store.given_moment(kv.key);
@@ -309,6 +324,10 @@ RangeResult Requests::range(const RangeRequest& request) {
 }
 
 PutResult Requests::put(const PutRequest& request, std::string value, Executed& done) {
+  if (replica_.stores_keys()) {
+    KeyData store(replica_, table_, done);
+    return put_key(store, request, std::move(value), budget_);
+  }
   PutResult out;
   ReplicaData store(replica_, table_, done);
   std::optional<Moment> moment;
@@ -373,6 +392,10 @@ bool Requests::discard_expired(const KeyBounds& bounds) {
 }
 
 DeleteRangeResult Requests::erase(const DeleteRangeRequest& request, Executed& done) {
+  if (replica_.stores_keys()) {
+    KeyData store(replica_, table_, done);
+    return erase_keys(store, request, budget_);
+  }
   DeleteRangeResult out;
   if (may_find_remains_ && discard_expired(KeyBounds(request.range))) count_as_write(done);
   std::vector<std::string> keys;
@@ -397,6 +420,12 @@ DeleteRangeResult Requests::erase(const DeleteRangeRequest& request, Executed& d
 
 DataResult Requests::run_command(const DataCommand& command, const DataRequest& request,
                                  Executed& done) {
+  if (replica_.stores_keys()) {
+    KeyData store(replica_, table_, done);
+    DataResult result = run_data(budget_, store, request);
+    budget_.hold(result_bytes(result));
+    return result;
+  }
   bool discarded = false;
   const Dot earlier_write = done.last;
   if (command.kind != DataCommand::Kind::kReads && may_find_remains_) {

@@ -9,6 +9,7 @@
 
 #include "ap/engine/deferred_expiry.h"
 #include "ap/engine/mode_refusal.h"
+#include "ap/engine/open_store.h"
 #include "ap/engine/replica_data.h"
 #include "ap/engine/requests.h"
 #include "ap/wire/mutants.h"
@@ -40,6 +41,9 @@ Executed refused_as_busy() {
                        "refused: this node is busy with other large requests. Not applied; safe to "
                        "retry later."});
 }
+
+// Only such a read scans the table of a replica that stores keys.
+bool reads_key_range(const DataRequest& request) { return command_of(request)->first_key == 0; }
 
 bool is_about_few_rows(const TxnRequest& txn) {
   constexpr std::size_t kFewOperations = 16;
@@ -223,6 +227,17 @@ void Requests::end_write() {
 
 bool Requests::try_get(ByteView key, CommandBatch& results) {
   if (!is_surely_within(worst_case_get_cost(key), limits_)) return false;
+  if (replica_.stores_keys()) {
+    Executed nothing;
+    const KeyData store(replica_, table_, nothing);
+    const KeyData::Shown& shown = store.show(key);
+    if (!shown.is_string() && shown.view.exists()) return false;
+    std::string buffer;
+    const auto value = shown.is_string() ? std::optional(shown.text(buffer)) : std::nullopt;
+    if (value && value->size() > kRequestBytesMax) return false;  // it comes from CP mode
+    results.get_result(value);
+    return true;
+  }
   bool found = false, too_large = false;
   table_.show(Space::kCell, key, [&](ByteView cell) {
     too_large = cell.size() > kRequestBytesMax;  // it comes from CP mode
@@ -256,9 +271,10 @@ bool Requests::try_command(const DataCommand& command, const DataRequest& reques
   if (command.kind == DataCommand::Kind::kReads) {
     if (!is_short && table_.work() - work_before_turn_ > kTableWorkPerIteration) return false;
     constexpr std::uint64_t kTombstonesMax = 16'384;  // a scan may have to step over all
-    ReplicaData store(replica_, table_, done);
-    const bool scans = replica_.tombstones() <= kTombstonesMax;
-    return BatchRead(store, scans ? std::optional(Space::kCell) : std::nullopt, results)
+    OpenStore store(replica_, table_, done);
+    const bool scans = replica_.stores_keys() ? !reads_key_range(request)
+                                              : replica_.tombstones() <= kTombstonesMax;
+    return BatchRead(*store, scans ? std::optional(Space::kCell) : std::nullopt, results)
         .run(request, limits_.at(replica_.cluster_version()), is_short);
   }
   // A delete scans only if its key holds a collection.

@@ -7,6 +7,7 @@
 #include <utility>
 #include <variant>
 
+#include "ap/engine/key_data.h"
 #include "ap/engine/mutants.h"
 #include "ap/engine/replica_data.h"
 #include "datatypes/data_elements.h"
@@ -29,6 +30,16 @@ std::optional<KeyBounds> scan_page_bounds(Replica& replica, const Table& table,
   if (limit <= 0 || limit > kRowsSearchedMax || bounds.empty()) return std::nullopt;
 
   Executed nothing;
+  if (replica.stores_keys()) {
+    std::int64_t searched = 0, found = 0;
+    std::string last;
+    KeyData(replica, table, nothing).each_shown(bounds, [&](const KeyData::Shown& shown) {
+      if (shown.view.exists() || mutants::page_ends_early) ++found, last = shown.key.name();
+      return found < limit && ++searched < kRowsSearchedMax;
+    });
+    bounds.to = last + '\0';
+    return found < limit ? std::nullopt : std::optional(bounds);
+  }
   const ReplicaData store(replica, table, nothing);
   std::set<std::string> keys;
   std::int64_t searched = 0, found = 0;

@@ -2,7 +2,7 @@
 
 #include <algorithm>
 
-#include "ap/engine/replica_data.h"
+#include "ap/engine/open_store.h"
 #include "core/util/coding.h"
 #include "datatypes/data_bounded.h"
 
@@ -26,7 +26,8 @@ void Shares::inherit(DataStore& store, const std::string& key) {
 
 void Shares::want(const Want& want) {
   Executed done;
-  ReplicaData store(replica_, table_, done);
+  OpenStore open(replica_, table_, done);
+  ClientStore& store = *open;
   inherit(store, want.key);
   MemberId richest = members_.heir();  // of those that are gone
   std::int64_t most = 0;
@@ -44,11 +45,12 @@ void Shares::want(const Want& want) {
 void Shares::receive(MemberId from, const Want& want) {
   if (!replica_.knows_itself() || members_.standing() != Standing::kMember) return;
   Executed done;
-  ReplicaData store(replica_, table_, done);
+  OpenStore open(replica_, table_, done);
+  ClientStore& store = *open;
   inherit(store, want.key);
   for (const auto& [name, part] : data::parts_of(store, want.key)) {
     if (name != store.member() || part <= 0) continue;
-    data::pass_on(store, want.key, name, ReplicaData::member_name(from),
+    data::pass_on(store, want.key, name, ClientStore::member_name(from),
                   escrow::transfer(part, want.amount));
   }
 }

@@ -1,13 +1,14 @@
-// The layout of the pages (notation and parts: ap/key/key_codec.cc and ap/key/page.h). An entry of
+// The layout of the pages (notation and parts: ap/wire/key_codec.cc and ap/key/page.h). An entry of
 // a leaf is an element and its cell. Any other entry is a lower bound and a subtree.
 //
 //   name            = prefix, v page number
-//   header of root  = v last page number, v has its own cell, subtree
+//   header of root  = v last page number, v initials, subtree
+//   other header    = v height
 //   subtree         = v page number, v height, summary, live tally, shown tally
 //   tally           = v count, [unless 0: u64 hash]
 //
-// The hash of a cell covers its element, the tag and value of a visible register, and the sum and
-// kind of its visible increments.
+// The hash of a cell covers its element, the tag and value of a visible register, and the sum, kind
+// and last dots of its visible increments.
 #include "ap/key/key_pages.h"
 
 #include <algorithm>
@@ -18,6 +19,7 @@
 #include "ap/wire/field_buffer.h"
 #include "core/util/check.h"
 #include "core/util/hash.h"
+#include "core/util/sliced_task.h"
 
 namespace capstan::ap {
 namespace {
@@ -36,6 +38,11 @@ CellTally tally_of_cell(ByteView element, const KeyCell& cell, const DotSpans& v
   }
   const CellContents counter = cell.read_counter(visible);
   if (counter.sum) hash = xxh3(counter.sum->text(), hash + std::to_underlying(counter.kind));
+  for (const KeySlot& slot : cell.slots) {
+    if (slot.floor(visible) == slot.last) continue;
+    const FieldBuffer dot(slot.actor.node.value, slot.actor.incarnation, slot.last.value);
+    hash = xxh3(dot.bytes(), hash);
+  }
   return {1, hash};
 }
 
@@ -57,7 +64,13 @@ std::string separator(ByteView left, ByteView right) {
 
 }  // namespace
 
-KeyPages::KeyPages(Table& table, Place place) : table_(table), place_(std::move(place)) {}
+void each_cell_of_page(ByteView row, const KeyCells::Visitor& visit) {
+  const Page page(row);
+  if (page.header().number() > 0) return;
+  for (std::size_t at = 0; at < page.size() && visit(page.name(at), page.entry(at).cell());) ++at;
+}
+
+KeyPages::KeyPages(KeyRows& rows, Place place) : rows_(rows), place_(std::move(place)) {}
 
 // ---- Rows ---------------------------------------------------------------------------------------
 
@@ -90,7 +103,7 @@ KeyReader KeyPages::load(ByteView root) {
   auto node = std::make_unique<Node>(root);
   KeyReader in = node->page.header();
   last_page_ = in.number();
-  has_own_cell_ = in.number() != 0;
+  initials_ = static_cast<std::uint32_t>(in.number());
   root_ = read_subtree(in);
   root_.node = std::move(node);
   return in;
@@ -100,8 +113,8 @@ KeyReader KeyPages::load(ByteView root) {
 KeyPages::Node& KeyPages::open(Subtree& tree) const {
   if (tree.node) return *tree.node;
   if (tree.page == 0) return *(tree.node = std::make_unique<Node>());
-  table_.show(place_.space, name_of(tree.page),
-              [&](ByteView bytes) { tree.node = std::make_unique<Node>(bytes); });
+  rows_.show(name_of(tree.page),
+             [&](ByteView bytes) { tree.node = std::make_unique<Node>(bytes); });
   CAPSTAN_ASSERT(tree.node);
   return *tree.node;
 }
@@ -125,7 +138,7 @@ std::size_t KeyPages::position_for(const Node& node, ByteView element) {
 
 const KeyCell& KeyPages::get(ByteView element) const {
   static const KeyCell kAbsent;
-  if (element == kOwnCell && !has_own_cell_) return kAbsent;
+  if (element == kOwnCell && (initials_ & bit_of(kOwnCell)) == 0) return kAbsent;
   Subtree* tree = &root_;
   while (tree->height > 0) tree = &child_at(open(*tree), position_for(open(*tree), element));
   Node& leaf = open(*tree);
@@ -136,22 +149,28 @@ const KeyCell& KeyPages::get(ByteView element) const {
 }
 
 void KeyPages::set(ByteView element, KeyCell cell) {
+  SlicedTask::count_work(2);
   const KeyCell& old = get(element);
   const CellSummary summary = summary_of_cell(cell);
-  const CellTally live = tally_of_cell(element, cell, summary.live) -
-                         tally_of_cell(element, old, summary_of_cell(old).live);
+  const CellSummary before = summary_of_cell(old);
+  const CellTally live =
+      tally_of_cell(element, cell, summary.live) - tally_of_cell(element, old, before.live);
   const CellTally shown =
       tally_of_cell(element, cell, saved_visible_) - tally_of_cell(element, old, saved_visible_);
-  if (element == kOwnCell) has_own_cell_ = !cell.empty();
+  const bool narrows = cell.empty() || element == kOwnCell || !before.tombstones.empty() ||
+                       (!old.empty() && !old.exists(saved_visible_));
+  if (element == kOwnCell) initials_ &= ~bit_of(kOwnCell);
+  if (!cell.empty()) initials_ |= bit_of(element);
   for (Subtree* tree = &root_;;) {
     tree->shown = stored_tally(*tree, saved_visible_).value_or(CellTally()) + shown;
     tree->live = tree->live + live;
     tree->summary.add(summary);
     Node& node = open(*tree);
     node.is_changed = true;
-    node.needs_summary |= cell.empty();
+    node.needs_summary |= narrows;
     if (tree->height == 0) {
-      node.cells.insert_or_assign(std::string(element), std::move(cell));
+      KeyCell& stored = node.cells[std::string(element)];
+      replaced_.push_back({std::string(element), std::exchange(stored, std::move(cell))});
       return;
     }
     tree = &child_at(node, position_for(node, element));
@@ -277,8 +296,25 @@ std::size_t KeyPages::rank(ByteView element, const DotSpans& visible) const {
   return before;
 }
 
+std::size_t KeyPages::count(char initial, const DotSpans& visible) const {
+  if (!may_have(initial)) return 0;
+  if (initials_ == bit_of({&initial, 1})) return count(visible);
+  const char after = static_cast<char>(initial + 1);
+  return rank({&after, 1}, visible) - rank({&initial, 1}, visible);
+}
+
+// A list is mostly read at its ends, so the search starts at the nearer one.
 std::string KeyPages::element_at(std::size_t rank, const DotSpans& visible) const {
-  CAPSTAN_ASSERT(rank < count(visible));
+  const std::size_t size = count(visible);
+  CAPSTAN_ASSERT(rank < size);
+  std::string found;
+  if (2 * rank > size) {
+    each_back(size - 1 - rank, visible, [&](ByteView element, const KeyCell& /*cell*/) {
+      found = element;
+      return false;
+    });
+    return found;
+  }
   Subtree* tree = &root_;
   while (tree->height > 0) {
     Node& node = open(*tree);
@@ -289,12 +325,73 @@ std::string KeyPages::element_at(std::size_t rank, const DotSpans& visible) cons
       rank -= count;
     }
   }
-  std::string found;
   each_cell(open(*tree), {}, [&](ByteView element, const KeyCell& cell) {
     found = element;
     return !cell.exists(visible) || rank-- > 0;
   });
   return found;
+}
+
+void KeyPages::each(ByteView first, const DotSpans& visible, const Visitor& visit) const {
+  each_in(root_, first, visible, visit);
+}
+
+// The visitor can read cells, which loads their pages. A page is released only after its last cell.
+bool KeyPages::each_in(Subtree& tree, ByteView first, const DotSpans& visible,
+                       const Visitor& visit) const {
+  if (const auto stored = stored_tally(tree, visible); stored && stored->count == 0) return true;
+  const bool was_loaded = tree.node != nullptr;
+  Node& node = open(tree);
+  if (tree.height == 0) {
+    const auto if_existing = [&](ByteView element, const KeyCell& cell) {
+      return !cell.exists(visible) || visit(element, cell);
+    };
+    if (!each_cell(node, first, std::cref(if_existing))) return false;
+  } else {
+    for (std::size_t at = position_for(node, first); at < node.page.size(); ++at) {
+      if (!each_in(child_at(node, at), first, visible, visit)) return false;
+    }
+  }
+  if (!was_loaded && !node.is_changed) tree.node.reset();
+  return true;
+}
+
+void KeyPages::each_back(std::size_t skip, const DotSpans& visible, const Visitor& visit) const {
+  each_back_in(root_, skip, visible, visit);
+}
+
+bool KeyPages::each_back_in(Subtree& tree, std::size_t& skip, const DotSpans& visible,
+                            const Visitor& visit) const {
+  if (const std::size_t count = tally_of(tree, visible).count; count <= skip) {
+    skip -= count;
+    return true;
+  }
+  const bool was_loaded = tree.node != nullptr;
+  Node& node = open(tree);
+  const auto take = [&](ByteView element, const KeyCell& cell) {
+    if (!cell.exists(visible)) return true;
+    if (skip == 0) return visit(element, cell);
+    --skip;
+    return true;
+  };
+  auto known = node.cells.rbegin();
+  for (std::size_t at = node.page.size(); at-- > 0;) {
+    if (tree.height > 0) {
+      if (!each_back_in(child_at(node, at), skip, visible, visit)) return false;
+      continue;
+    }
+    bool is_overridden = false;
+    for (; known != node.cells.rend() && known->first >= node.page.name(at); ++known) {
+      is_overridden = known->first == node.page.name(at);
+      if (!take(known->first, known->second)) return false;
+    }
+    if (!is_overridden && !take(node.page.name(at), node.page.entry(at).cell())) return false;
+  }
+  for (; known != node.cells.rend(); ++known) {
+    if (!take(known->first, known->second)) return false;
+  }
+  if (!was_loaded && !node.is_changed) tree.node.reset();
+  return true;
 }
 
 // ---- Saving -------------------------------------------------------------------------------------
@@ -317,7 +414,7 @@ PageBuilder KeyPages::save(const DotSpans& visible) && {
   std::optional<PageBuilder> page = edited_page(root_, contents);
   if (!page) page = balanced_root(std::move(contents));
   page->header().number(last_page_);
-  page->header().number(has_own_cell_ ? 1 : 0);
+  page->header().number(initials_);
   write_subtree(page->header(), root_);
   return *std::move(page);
 }
@@ -329,7 +426,7 @@ PageBuilder KeyPages::balanced_root(Contents contents) {
     if (only.height == 0 && open(only).page.entry_bytes() > place_.page_bytes) break;
     const std::string row = name_of(only.page);
     contents = contents_of(only, {});
-    table_.erase(place_.space, row);
+    rows_.erase(row);
   }
   PageBuilder page = build(contents, 0, contents.size());
   while (page.entry_bytes() > place_.page_bytes &&
@@ -340,6 +437,8 @@ PageBuilder KeyPages::balanced_root(Contents contents) {
     page = build(contents, 0, contents.size());
   }
   root_ = describe(contents, 0, contents.size());
+  if (contents.children.empty()) initials_ = 0;
+  for (const auto& [element, cell] : contents.cells) initials_ |= bit_of(element);
   return page;
 }
 
@@ -394,11 +493,12 @@ std::vector<KeyPages::Subtree> KeyPages::store(Subtree tree) {
   std::vector<Subtree> parts;
   if (tree.node && tree.node->is_changed) {
     Contents contents;
-    const std::optional<PageBuilder> page = edited_page(tree, contents);
+    std::optional<PageBuilder> page = edited_page(tree, contents);
     if (page) {
-      table_.put(place_.space, name_of(tree.page), page->finish());
+      page->header().number(tree.height);
+      rows_.put(name_of(tree.page), page->finish());
     } else if (contents.size() == 0) {
-      table_.erase(place_.space, name_of(tree.page));
+      rows_.erase(name_of(tree.page));
       return parts;
     } else {
       store_parts(contents, 0, contents.size(), tree.page, parts);
@@ -414,7 +514,8 @@ std::vector<KeyPages::Subtree> KeyPages::store(Subtree tree) {
 // The first part gets `page`, unless that is 0.
 void KeyPages::store_parts(const Contents& contents, std::size_t first, std::size_t end,
                            std::uint64_t page, std::vector<Subtree>& parts) {
-  const PageBuilder row = build(contents, first, end);
+  SlicedTask::count_work(1 + (end - first) / 4);
+  PageBuilder row = build(contents, first, end);
   const std::size_t size = end - first, fewest = contents.cells.empty() ? kChildrenMin : 1;
   const std::size_t count =
       std::min((row.entry_bytes() - 1) / place_.page_bytes + 1, size / fewest);
@@ -430,7 +531,8 @@ void KeyPages::store_parts(const Contents& contents, std::size_t first, std::siz
                                               : separator(contents.cells[first - 1].first,
                                                           contents.cells[first].first);
   }
-  table_.put(place_.space, name_of(part.page), row.finish());
+  row.header().number(part.height);
+  rows_.put(name_of(part.page), row.finish());
 }
 
 PageBuilder KeyPages::build(const Contents& contents, std::size_t first, std::size_t end) {

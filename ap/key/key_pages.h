@@ -17,7 +17,7 @@
 // Invariants:
 //   P1  `live` is exact. So is `shown` for the visible writes at the last save(), if it is mixed.
 //   P2  A summary includes those of its cells. A write only widens it. It becomes exact when its
-//       page splits or loses a cell, and when a scan has read its page in vain.
+//       page splits, loses a cell or overwrites garbage, and when a scan has read it in vain.
 //   P3  No page is empty. A page exceeds the page size only with one cell or a few children.
 //
 // Source  Sen and Tarjan, "Deletion Without Rebalancing in Multiway Search Trees", 2014.
@@ -33,6 +33,7 @@
 #include <utility>
 #include <vector>
 
+#include "ap/key/key_rows.h"
 #include "ap/key/page.h"
 #include "core/storage/table.h"
 
@@ -50,15 +51,23 @@ struct CellTally {
   }
 };
 
+// For a page that is not a root. An inner page has no cells.
+void each_cell_of_page(ByteView row, const KeyCells::Visitor& visit);
+
 class KeyPages final : public KeyCells {
  public:
   struct Place {
-    Space space;
     std::string prefix;  // of the names of the pages; no other row may begin with it
     std::size_t page_bytes;
   };
 
-  KeyPages(Table& table, Place place);
+  // A cell as it was before a set().
+  struct Replaced {
+    std::string element;
+    KeyCell cell;
+  };
+
+  KeyPages(KeyRows& rows, Place place);
   // The caller stores the root, and continues its header with the head. It must call set_visible()
   // with that head before it uses the cells.
   KeyReader load(ByteView root);
@@ -75,8 +84,19 @@ class KeyPages final : public KeyCells {
   CellTally tally(const DotSpans& visible) const { return tally_of(root_, visible); }
   // The number of existing cells before `element`.
   std::size_t rank(ByteView element, const DotSpans& visible) const;
+  // The number of existing cells whose elements begin with a lower-case letter.
+  std::size_t count(char initial, const DotSpans& visible) const;
+  bool may_have(char initial) const { return (initials_ & bit_of({&initial, 1})) != 0; }
+  bool has_elements() const { return (initials_ & ~bit_of(kOwnCell)) != 0; }
   // The element of an existing cell. Requires rank < count().
   std::string element_at(std::size_t rank, const DotSpans& visible) const;
+  // These visit the existing cells: from `first` upwards, or downwards after the last `skip`.
+  void each(ByteView first, const DotSpans& visible, const Visitor& visit) const;
+  void each_back(std::size_t skip, const DotSpans& visible, const Visitor& visit) const;
+  bool is_one_page() const { return root_.height == 0; }
+
+  // In the order of the calls of set() since the last call.
+  std::vector<Replaced> take_replaced() { return std::exchange(replaced_, {}); }
 
  private:
   struct Node;
@@ -108,6 +128,10 @@ class KeyPages final : public KeyCells {
   };
   using Replacements = std::map<std::size_t, std::vector<Subtree>>;  // of children, by position
 
+  static std::uint32_t bit_of(ByteView element) {
+    return 1U << (element.empty() ? 0 : 1 + static_cast<unsigned char>(element.front()) % 31);
+  }
+
   std::string name_of(std::uint64_t page) const;
   static Subtree read_subtree(KeyReader& in);
   static void write_subtree(KeyWriter out, const Subtree& tree);
@@ -116,6 +140,9 @@ class KeyPages final : public KeyCells {
   static std::size_t position_for(const Node& node, ByteView element);
   static bool each_cell(const Node& leaf, ByteView first, const Visitor& visit);
   bool scan_subtree(Subtree& tree, ByteView first, const Filter& filter,
+                    const Visitor& visit) const;
+  bool each_in(Subtree& tree, ByteView first, const DotSpans& visible, const Visitor& visit) const;
+  bool each_back_in(Subtree& tree, std::size_t& skip, const DotSpans& visible,
                     const Visitor& visit) const;
   static void summarize(Subtree& tree);
 
@@ -132,11 +159,12 @@ class KeyPages final : public KeyCells {
   static PageBuilder build(const Contents& contents, std::size_t first, std::size_t end);
   Subtree describe(const Contents& contents, std::size_t first, std::size_t end) const;
 
-  Table& table_;
+  KeyRows& rows_;
   Place place_;
   mutable Subtree root_;
   std::uint64_t last_page_ = 0;
-  bool has_own_cell_ = false;  // every command looks for it, and most large keys lack it
+  std::uint32_t initials_ = 0;  // has bit_of() each element, and is exact for the key's own cell
+  std::vector<Replaced> replaced_;
   DotSpans saved_visible_;
 };
 

@@ -1,14 +1,24 @@
-// Mutants of the pages of an AP key; see crdt/key/mutants.h.
+// Mutants of the storage and replication of AP keys; see crdt/key/mutants.h.
 #pragma once
 
 namespace capstan::key_mutants {
 
 #ifdef CAPSTAN_MUTANTS
-inline bool hidden_cells_counted = false;
-inline bool restored_cells_uncounted = false;
+#define CAPSTAN_KEY_MUTANT(name) inline bool name = false
 #else
-inline constexpr bool hidden_cells_counted = false;
-inline constexpr bool restored_cells_uncounted = false;
+#define CAPSTAN_KEY_MUTANT(name) inline constexpr bool name = false
 #endif
+
+// Pages
+CAPSTAN_KEY_MUTANT(hidden_cells_counted);
+CAPSTAN_KEY_MUTANT(restored_cells_uncounted);
+CAPSTAN_KEY_MUTANT(score_order_ignores_head);
+// Replication
+CAPSTAN_KEY_MUTANT(expiry_omits_totals);
+CAPSTAN_KEY_MUTANT(expiry_logged_apart);
+CAPSTAN_KEY_MUTANT(expiry_always_final);
+CAPSTAN_KEY_MUTANT(stale_write_kept);
+
+#undef CAPSTAN_KEY_MUTANT
 
 }  // namespace capstan::key_mutants

@@ -1,6 +1,6 @@
 // One row of an AP key: a header and entries that are sorted by name.
 //
-//   page = context (ap/key/key_codec.h), b header, (b name, b entry) up to the end
+//   page = context (ap/wire/key_codec.h), b header, (b name, b entry) up to the end
 //
 // An entry depends only on the context, which an edit extends and never reorders. A reader
 // therefore decodes only the entries that it needs, and a writer copies the others.
@@ -10,7 +10,7 @@
 #include <string>
 #include <vector>
 
-#include "ap/key/key_codec.h"
+#include "ap/wire/key_codec.h"
 
 namespace capstan::ap {
 

@@ -1,58 +1,106 @@
-// The rows of a key (notation and parts: ap/key/key_codec.cc and ap/key/key_pages.cc). The heads
-// sort as their keys do, and apart from the pages.
+// The head row of a key is its root page (notation and parts: ap/wire/key_codec.cc and
+// ap/key/key_pages.cc). The header of that page ends with the head, the upkeep and the notes.
 //
-//   'k', key                the root page, whose header ends with the head and the upkeep
-//   'p', escaped key, page  any other page
-//
-//   upkeep = list of freed dots, v has a snapshot, [if so: lists of seen, cleared and hidden dots]
+//   upkeep = list of freed dots, list of reserved dots, v has a snapshot, [if so: lists of seen,
+//            cleared and hidden dots]
+//   notes  = v flags (1 score tree, 2 awaits a time, 4 awaits a write, 8 hidden values,
+//            16 awaits the first member, 32 string), v revision of the last change,
+//            [flag 32: v that minus the mod revision, v that minus the create revision, v version]
 #include "ap/key/stored_key.h"
 
+#include <array>
 #include <utility>
 
 #include "ap/wire/field_buffer.h"
+#include "core/storage/memory_base.h"
 #include "core/util/check.h"
 #include "core/util/concat.h"
 
 namespace capstan::ap {
 namespace {
 
+constexpr std::uint64_t kNotesString = 32;
+constexpr std::array kNotesFlags{&KeyNotes::has_score_tree, &KeyNotes::awaits_time,
+                                 &KeyNotes::awaits_write, &KeyNotes::has_hidden_values,
+                                 &KeyNotes::awaits_first_member};
+
 std::string page_prefix(ByteView key) {
-  std::string prefix = "p";
+  std::string prefix(kPagePrefix);
   put_name(prefix, key);
   return prefix;
 }
 
 }  // namespace
 
-StoredKey::StoredKey(Table& table, Space space, ByteView key, std::size_t page_bytes)
-    : table_(table),
-      space_(space),
-      row_(concat("k", key)),
-      cells_(table, {space, page_prefix(key), page_bytes}) {
-  table.show(space, row_, [this](ByteView bytes) {
-    KeyReader in = cells_.load(bytes);
-    head_ = in.head();
-    upkeep_ = in.upkeep();
-    cells_.set_visible(head_.visible());
-    CAPSTAN_ASSERT(in.done());  // the backend has verified the checksum
-  });
+Hash128 digest_of_row(ByteView name, ByteView row) {
+  if (!name.starts_with(kHeadPrefix)) return {};
+  thread_local const MemoryBase nothing;
+  thread_local const Table no_pages(nothing);
+  return StoredKey(KeyRows(no_pages), name.substr(kHeadPrefix.size()), row).digest();
 }
 
-Hash128 StoredKey::digest() const {
-  const KeyView view(head_, cells_);
-  const CellTally tally = cells_.tally(view.visible());
-  if (tally.count == 0) return {};
-  const FieldBuffer fields(tally.count, tally.hash, zigzag(view.deadline()), zigzag(view.lease()));
-  return xxh3_128(concat(fields.bytes(), row_));
+StoredKey::StoredKey(KeyRows rows, ByteView key, std::size_t page_bytes)
+    : rows_(std::move(rows)),
+      row_(concat(kHeadPrefix, key)),
+      cells_(rows_, {page_prefix(key), page_bytes}) {
+  rows_.show(row_, [this](ByteView bytes) { load(bytes); });
+}
+
+StoredKey::StoredKey(KeyRows rows, ByteView key, ByteView head_row)
+    : rows_(std::move(rows)),
+      row_(concat(kHeadPrefix, key)),
+      cells_(rows_, {page_prefix(key), kPageBytes}) {
+  load(head_row);
+}
+
+void StoredKey::load(ByteView head_row) {
+  KeyReader in = cells_.load(head_row);
+  head_ = in.head();
+  upkeep_ = in.upkeep();
+  const std::uint64_t flags = in.number();
+  for (std::size_t bit = 0; bit < kNotesFlags.size(); ++bit) {
+    notes_.*kNotesFlags[bit] = (flags >> bit & 1) != 0;
+  }
+  notes_.changed = {in.number()};
+  if ((flags & kNotesString) != 0) {
+    notes_.mod = {notes_.changed.value - in.number()};
+    notes_.create = {notes_.changed.value - in.number()};
+    notes_.version = in.number();
+  }
+  cells_.set_visible(head_.visible());
+  CAPSTAN_ASSERT(in.done());  // the backend has verified the checksum
+}
+
+Hash128 StoredKey::digest(const CellTally& visible) const {
+  if (visible.count == 0) return {};
+  std::uint64_t hash = visible.hash;
+  for (const KeyTtl& ttl : head_.ttls()) {
+    const FieldBuffer fields(ttl.dot.actor.node.value, ttl.dot.actor.incarnation,
+                             ttl.dot.sequence.value, zigzag(ttl.deadline), zigzag(ttl.lease));
+    hash = xxh3(fields.bytes(), hash);
+  }
+  return xxh3_128(concat(FieldBuffer(visible.count, hash).bytes(), row_));
 }
 
 void StoredKey::save() {
-  CAPSTAN_ASSERT(head_ != KeyHead() || cells_.summary().writes.empty());
+  CAPSTAN_ASSERT(!is_empty() || cells_.summary().writes.empty());
   PageBuilder root = std::move(cells_).save(head_.visible());
-  root.header().head(head_);
-  root.header().upkeep(upkeep_);
-  if (head_ != KeyHead()) return table_.put(space_, row_, root.finish());
-  table_.erase(space_, row_);
+  if (is_empty()) return rows_.erase(row_);
+  KeyWriter out = root.header();
+  out.head(head_);
+  out.upkeep(upkeep_);
+  std::uint64_t flags = notes_.version > 0 ? kNotesString : 0;
+  for (std::size_t bit = 0; bit < kNotesFlags.size(); ++bit) {
+    if (notes_.*kNotesFlags[bit]) flags |= std::uint64_t{1} << bit;
+  }
+  out.number(flags);
+  out.number(notes_.changed.value);
+  if (notes_.version > 0) {
+    out.number(notes_.changed.value - notes_.mod.value);
+    out.number(notes_.changed.value - notes_.create.value);
+    out.number(notes_.version);
+  }
+  rows_.put(row_, root.finish());
 }
 
 }  // namespace capstan::ap

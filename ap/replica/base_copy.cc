@@ -3,13 +3,14 @@
 #include <string>
 #include <utility>
 
+#include "ap/key/key_rows.h"
 #include "ap/replica/collected_deletes.h"
 #include "ap/wire/mutants.h"
 
 namespace capstan::ap {
 namespace {
 
-constexpr Space kSpaces[] = {Space::kCell, Space::kTally, Space::kOrder};
+constexpr Space kSpaces[] = {kKeySpace, Space::kCell, Space::kTally, Space::kOrder};
 
 }  // namespace
 

@@ -12,6 +12,7 @@
 #include "core/util/limits.h"
 #include "datatypes/data_removals.h"
 #include "datatypes/element.h"
+#include "datatypes/expiry.h"
 
 namespace capstan::ap {
 
@@ -101,16 +102,15 @@ WriteFate Books::fate(const Dot& dot) const {
   if (misrouted_.dots().contains(dot)) return WriteFate::kLost;
   if (expired_.dots().contains(dot)) return WriteFate::kExpired;
   if (superseded_.dots().contains(dot)) return WriteFate::kSuperseded;
-  if (log_.has({dot})) return WriteFate::kLost;
+  if (log_.lists(dot)) return WriteFate::kLost;
   if (additions_.contains(dot) || merged_.dots().contains(dot)) return WriteFate::kMerged;
   return WriteFate::kNowhere;
 }
 
 bool Books::all_kept() const {
   return !log_.is_full() &&
-         std::ranges::none_of(
-             std::array{&superseded_, &expired_, &merged_, &old_deletes_},
-             [](const SavedDots* each) { return each->dots().full(); });
+         std::ranges::none_of(std::array{&superseded_, &expired_, &merged_, &old_deletes_},
+                              [](const SavedDots* each) { return each->dots().full(); });
 }
 
 void Books::SavedDots::load(const Table& table) {
@@ -184,7 +184,9 @@ void Books::increment_lost(const std::string& key, const Dot& dot, std::string a
 }
 
 bool Books::misrouted(const Loss& loss) {
-  if (misrouted_.dots().contains(loss.loser.tag.dot)) return false;
+  // A write to a key can have an entry for each of its elements.
+  const LossId id = log_.id_of(loss);
+  if (misrouted_.dots().contains(id.dot) && (id.element == 0 || log_.has(id))) return false;
   misrouted_.insert(loss.loser.tag.dot);
   additions_settled_ = false;
   log_.add(loss);
@@ -197,10 +199,16 @@ void Books::collected(const std::string& key, const LwwTag& tag) {
   if (const std::optional<Dot> evicted = deletes_.add(key, tag)) old_deletes_.insert(*evicted);
 }
 
+void Books::hidden_collected(const std::string& name, const LwwTag& latest) {
+  CAPSTAN_ASSERT(is_expiry(name));
+  const LwwTag tag{std::max(latest.stamp, deletes_.until(name, true)), latest.dot};
+  if (const std::optional<Dot> evicted = deletes_.add(name, tag)) old_deletes_.insert(*evicted);
+}
+
 void Books::for_each_lost(const std::function<void(const Dot&)>& visit) const {
   log_.for_each_dot(visit);
   misrouted_.dots().for_each([&](const Dot& dot) {
-    if (!log_.has({dot})) visit(dot);
+    if (!log_.lists(dot)) visit(dot);
   });
 }
 void Books::for_each_expired(const std::function<void(const Dot&)>& visit) const {
@@ -213,7 +221,7 @@ void Books::for_each_superseded(const std::function<void(const Dot&)>& visit) co
 }
 void Books::for_each_collected(const std::function<void(const Dot&)>& visit) const {
   for (const auto& [key, tag] : deletes_.own()) {
-    if (tag.stamp != CollectedDeletes::kUnstamped) visit(tag.dot);
+    if (!is_expiry(key)) visit(tag.dot);
   }
   old_deletes_.dots().for_each(visit);
 }

@@ -26,6 +26,7 @@
 #include "core/util/check.h"
 #include "core/util/coding.h"
 #include "core/util/hash.h"
+#include "crdt/key/key.h"
 #include "datatypes/counter_text.h"
 #include "datatypes/element.h"
 
@@ -147,6 +148,16 @@ bool is_tombstone(ByteView encoded_cell) {
 bool is_marked(ByteView encoded_cell) {
   CAPSTAN_ASSERT(!encoded_cell.empty());
   return (static_cast<std::uint8_t>(encoded_cell.front()) & kMarked) != 0;
+}
+
+std::size_t bytes_of(const KeyState& state) {
+  constexpr std::size_t kPartBytes = 16;
+  std::size_t bytes = kPartBytes * (state.head.writers().size() + state.head.ttls().size());
+  for (const auto& [element, cell] : state.cells) {
+    bytes += element.size() + kPartBytes * (1 + cell.slots.size());
+    if (cell.reg.value) bytes += cell.reg.value->size();
+  }
+  return bytes;
 }
 
 Bucket bucket_of(ByteView key) { return bucket_of_hash(xxh3(key)); }

@@ -52,10 +52,12 @@ Bucket bucket_of(ByteView key);
 inline Bucket bucket_of_hash(std::uint64_t xxh3_of_key) {
   return static_cast<Bucket>(xxh3_of_key >> 56);
 }
-// An estimate of the size of a cell in a slice.
+// An estimate of the size of a key or a cell in a slice.
+std::size_t bytes_of(const KeyState& state);
 inline std::size_t bytes_of(const CellState& cell) {
   constexpr std::size_t kOverheadBytes = 16;
   std::size_t bytes = cell.key.size() + cell.value.size() + cell.counter.bytes() + kOverheadBytes;
+  if (cell.state) bytes += bytes_of(*cell.state);
   for (const Sibling& one : cell.siblings.all()) bytes += one.value ? one.value->size() : 0;
   return bytes;
 }

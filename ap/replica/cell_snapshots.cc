@@ -43,12 +43,27 @@ std::optional<Cell> CellSnapshot::load(const std::string& key) const {
   return cell;
 }
 
+std::unique_ptr<const StoredKey> CellSnapshot::load_key(const std::string& key) const {
+  const Bucket bucket = bucket_of(key);
+  CAPSTAN_ASSERT(bucket >= first_bucket_);
+  KeyRows rows(std::as_const(table_));
+  if (has_copies_[bucket] && !mutants::sync_reads_live) rows.read_copies(prefix(bucket));
+  auto stored = std::make_unique<const StoredKey>(std::move(rows), key);
+  const bool is_later = stored->notes().changed > revision_ && !mutants::sync_reads_live;
+  return stored->is_empty() || is_later ? nullptr : std::move(stored);
+}
+
 void CellSnapshot::append_copied(Bucket bucket, std::vector<std::string>& out) const {
   if (!has_copies_[bucket]) return;
   const std::string from = prefix(bucket);
   table_.scan(Space::kMeta, from, snapshot_name(number_ + 1), [&](ByteView name, ByteView) {
     if (!name.starts_with(from)) return false;
-    out.emplace_back(name.substr(from.size()));
+    name.remove_prefix(from.size());
+    if (!is_key_needed_ || is_element(name)) {
+      out.emplace_back(name);
+    } else if (name.starts_with(kHeadPrefix)) {
+      out.emplace_back(name.substr(kHeadPrefix.size()));
+    }
     return true;
   });
 }
@@ -62,10 +77,10 @@ void CellSnapshots::load() {
   copies_end_ = snapshot_name(next_number_);
 }
 
-std::shared_ptr<CellSnapshot> CellSnapshots::open(Revision revision,
-                                                  CellSnapshot::Filter is_needed) {
-  auto snapshot =
-      std::make_shared<CellSnapshot>(table_, next_number_++, revision, std::move(is_needed));
+std::shared_ptr<CellSnapshot> CellSnapshots::open(Revision revision, CellSnapshot::Filter is_needed,
+                                                  CellSnapshot::KeyFilter is_key_needed) {
+  auto snapshot = std::make_shared<CellSnapshot>(table_, next_number_++, revision,
+                                                 std::move(is_needed), std::move(is_key_needed));
   open_.push_back(snapshot);
   return snapshot;
 }
@@ -80,6 +95,25 @@ void CellSnapshots::copy(Bucket bucket, const std::string& key, const Cell& cell
     snapshot->has_copies_.set(bucket);
     copies_end_ = std::max(copies_end_, snapshot_name(snapshot->number_ + 1));
     table_.put(Space::kMeta, snapshot->prefix(bucket) + key, encode_cell(cell));
+  }
+}
+
+// Once the head has a copy, so must each page that changes, also by a garbage collection.
+void CellSnapshots::before_change(Bucket bucket, StoredKey& key, const VersionVector& seen,
+                                  bool is_replicated) {
+  for (const std::weak_ptr<CellSnapshot>& each : open_) {
+    const std::shared_ptr<CellSnapshot> snapshot = each.lock();
+    if (!snapshot || bucket < snapshot->first_bucket_ || seen.empty()) continue;
+    std::string prefix = snapshot->prefix(bucket);
+    const bool is_first = is_replicated && key.notes().changed <= snapshot->revision_ &&
+                          snapshot->is_key_needed_(bucket, seen);
+    if (!is_first && !(snapshot->has_copies_[bucket] &&
+                       table_.get(Space::kMeta, concat(prefix, kHeadPrefix, key.name())))) {
+      continue;
+    }
+    snapshot->has_copies_.set(bucket);
+    copies_end_ = std::max(copies_end_, snapshot_name(snapshot->number_ + 1));
+    key.rows().write_copies(std::move(prefix));
   }
 }
 

@@ -5,6 +5,7 @@
 #include <span>
 #include <utility>
 
+#include "ap/key/row_place.h"
 #include "ap/replica/expiry_mark.h"
 #include "ap/replica/moment.h"
 #include "ap/replica/unstamped_deletes.h"
@@ -246,10 +247,10 @@ std::shared_ptr<KeyListing> CellStore::list_keys(KeyListing::Role role, std::siz
   return listing;
 }
 
-void CellStore::update_listings(Bucket bucket, const std::string& key, bool added) {
+void CellStore::update_listings(Bucket bucket, const std::string& key, bool added, bool is_key) {
   std::erase_if(listings_, [&](const std::weak_ptr<KeyListing>& each) {
     const std::shared_ptr<KeyListing> listing = each.lock();
-    if (listing) added ? listing->key_added(bucket, key) : listing->key_erased(key);
+    if (listing) added ? listing->key_added(bucket, key, is_key) : listing->key_erased(key);
     return !listing;
   });
 }
@@ -275,6 +276,30 @@ void CellStore::update_index(Bucket bucket, const std::string& key, const Cell* 
   is->each_dot([&](const Dot& dot) {
     if (!is_beginning(dot) && (gone || !has(was, dot))) index_.add(bucket, dot, key, gone);
   });
+}
+
+void CellStore::replace_digest(Bucket bucket, const Hash128& was, const Hash128& is) {
+  for (Digest* digest : {&digest_, &bucket_digests_[bucket]}) {
+    digest->remove(was);
+    digest->add(is);
+  }
+}
+
+void CellStore::note_changed(ByteView key, ByteView element) {
+  if (changed_) changed_->insert(row_at(key, element));
+}
+
+void CellStore::note_changed_head(const StoredKey& key, const DotSpans& was, const DotSpans& is) {
+  if (!changed_) return;
+  if (!key.name().starts_with(marker_keys())) changed_->insert(expiry_name(key.name()));
+  DotSpans moved = was.without(is);
+  for (const DotSpan& span : is.without(was)) moved.add(span);
+  key.cells().scan(
+      {}, [&](const CellSummary& some) { return some.live.intersects(moved); },
+      [&](ByteView element, const KeyCell& cell) {
+        if (cell.exists(was) || cell.exists(is)) note_changed(key.name(), element);
+        return true;
+      });
 }
 
 void CellStore::track_changes(bool on) {

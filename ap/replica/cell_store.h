@@ -75,13 +75,26 @@ class CellStore {
   // The store updates the listing for as long as the caller keeps it.
   std::shared_ptr<KeyListing> list_keys(KeyListing::Role role, std::size_t keys_per_step);
   // `is_needed` selects the cells that the snapshot must keep when they change.
-  std::shared_ptr<CellSnapshot> snapshot(CellSnapshot::Filter is_needed) {
-    return snapshots_.open(revision_, std::move(is_needed));
+  std::shared_ptr<CellSnapshot> snapshot(CellSnapshot::Filter is_needed,
+                                         CellSnapshot::KeyFilter is_key_needed = {}) {
+    return snapshots_.open(revision_, std::move(is_needed), std::move(is_key_needed));
   }
   void sweep_snapshots() { snapshots_.sweep(); }
   // While tracking is on, take_changed() returns the rows changed since its previous call.
   void track_changes(bool on);
   std::set<std::string> take_changed() { return std::exchange(*changed_, {}); }
+
+  // For ap/replica/key_edit.h, which shares these with the rows.
+  Revision next_revision() { return revision_ = next(revision_); }
+  void replace_digest(Bucket bucket, const Hash128& was, const Hash128& is);
+  void index_key(Bucket bucket, const Dot& dot, ByteView key) {
+    index_.add(bucket, dot, key, false);
+  }
+  void unindex_key(Bucket bucket, const Dot& dot) { index_.remove(bucket, dot); }
+  void update_listings(Bucket bucket, const std::string& key, bool added, bool is_key = false);
+  CellSnapshots& snapshots() { return snapshots_; }
+  void note_changed(ByteView key, ByteView element);
+  void note_changed_head(const StoredKey& key, const DotSpans& was, const DotSpans& is);
 
   const ChangeIndex& index() const { return index_; }
   Hash128 digest() const { return digest_.sum(); }
@@ -106,7 +119,6 @@ class CellStore {
   void derive(Bucket bucket, const std::string& key, const Cell* was, const Cell* is, Cause cause);
   void update_digests(Bucket bucket, const std::string& key, const Cell* was, const Cell* is);
   void update_element(const std::string& key, const Cell* was, const Cell* is);
-  void update_listings(Bucket bucket, const std::string& key, bool added);
   void update_index(Bucket bucket, const std::string& key, const Cell* was, const Cell* is);
   void notify(const std::string& key, const Cell* was, const Cell* is, Cause cause);
   Stamp collect_cell(Bucket bucket, const Dot& dot, const std::string& key,

@@ -21,10 +21,8 @@ char* copy_field(ByteView bytes, char* to) { return to + bytes.copy(to, bytes.si
 // One version of a key, ready to be copied into a block.
 class ChangeSide {
  public:
-  explicit ChangeSide(const Cell& cell)
-      : counter_text_(cell.counter.empty() ? std::string() : text_of(cell)),
-        value_(cell.counter.empty() ? cell.value : counter_text_),
-        numbers_(cell.create.value, cell.mod.value, cell.version, value_.size()) {}
+  explicit ChangeSide(const Changes::Version& one)
+      : value_(one.value), numbers_(one.create.value, one.mod.value, one.version, value_.size()) {}
   ChangeSide(const ChangeSide&) = delete;
   ChangeSide& operator=(const ChangeSide&) = delete;
 
@@ -32,7 +30,6 @@ class ChangeSide {
   char* copy_to(char* at) const { return copy_field(value_, copy_field(numbers_.bytes(), at)); }
 
  private:
-  std::string counter_text_;
   ByteView value_;
   FieldBuffer<4> numbers_;
 };
@@ -84,6 +81,17 @@ class PackedChange final : public WatchHistory::Change {
   if (was != nullptr && !was->live()) was = nullptr;
   if (is != nullptr && !is->live()) is = nullptr;
   if (was == nullptr && is == nullptr) return;
+  std::string old_text, new_text;
+  const auto version_of = [](const Cell* cell, std::string& text) -> Version {
+    if (cell == nullptr) return {};
+    if (!cell->counter.empty()) text = text_of(*cell);
+    return {cell->counter.empty() ? cell->value : text, cell->create, cell->mod, cell->version};
+  };
+  const Version before = version_of(was, old_text), after = version_of(is, new_text);
+  add_versions(revision, key, was != nullptr ? &before : nullptr, is != nullptr ? &after : nullptr);
+}
+
+void Changes::add_versions(Revision revision, ByteView key, const Version* was, const Version* is) {
   CAPSTAN_ASSERT(all_.empty() || all_.back().revision < revision);
   if (deleted_bytes_ > kDeletedBytesMax) was = nullptr;
   const std::size_t new_bytes = is != nullptr ? is->value.size() : 0;

@@ -18,6 +18,12 @@ class Changes {
  public:
   // Under `key` stood `was`, and from `revision` on `is`; nullptr: nothing.
   void add(Revision revision, ByteView key, const Cell* was, const Cell* is);
+  struct Version {
+    ByteView value;
+    Revision create, mod;
+    std::uint64_t version = 0;
+  };
+  void add_versions(Revision revision, ByteView key, const Version* was, const Version* is);
 
   bool empty() const { return all_.empty(); }
   std::size_t bytes() const { return bytes_; }  // that it takes, about

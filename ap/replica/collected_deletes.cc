@@ -9,6 +9,7 @@
 #include "core/util/concat.h"
 #include "core/util/hash.h"
 #include "core/util/limits.h"
+#include "datatypes/expiry.h"
 
 namespace capstan::ap {
 namespace {
@@ -88,7 +89,7 @@ std::optional<Dot> CollectedDeletes::add(const std::string& key, const LwwTag& t
   own_.erase(at);
   table_.erase(Space::kMeta, collected_key(oldest));
   CAPSTAN_ASSERT(own_.size() <= order_.size());
-  return stamp == kUnstamped ? std::nullopt : std::optional(evicted);
+  return is_expiry(oldest) ? std::nullopt : std::optional(evicted);
 }
 
 std::optional<LwwTag> CollectedDeletes::remove(const std::string& key) {

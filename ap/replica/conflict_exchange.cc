@@ -62,7 +62,7 @@ ConflictPage ConflictExchange::serve(const ConflictPull& pull) const {
        ++number) {
     std::optional<Loss> loss = log_.find(number);
     if (!loss) break;
-    page.ids.push_back(ConflictLog::id_of(*loss));
+    page.ids.push_back(log_.id_of(*loss));
     bytes += loss->bytes();
     if (std::ranges::binary_search(pull.wanted, number)) batch.add(*loss);
   }
@@ -86,7 +86,7 @@ void ConflictExchange::receive(MemberId from, ConflictPage page) {
 }
 
 void ConflictExchange::adopt(std::vector<Loss> losses) {
-  std::erase_if(losses, [this](const Loss& loss) { return log_.has(ConflictLog::id_of(loss)); });
+  std::erase_if(losses, [this](const Loss& loss) { return log_.has(log_.id_of(loss)); });
   if (losses.empty()) return;
   for (const Loss& loss : losses) log_.add(loss);
   if (mutants::copied_conflicts_unlogged) return;

@@ -42,10 +42,10 @@ std::string stored_loss(const Loss& loss) {
   return out;
 }
 
-std::uint64_t loss_hash(const Loss& loss) {
-  const Dot& dot = loss.loser.tag.dot;
+std::uint64_t loss_hash(const LossId& loss) {
+  const Dot& dot = loss.dot;
   const FieldBuffer id(Fixed64{dot.actor.node.value}, dot.actor.incarnation, dot.sequence.value);
-  return xxh3(id.bytes(), loss.expires_ms != 0 ? 1 : 0);
+  return xxh3(id.bytes(), loss.element + (loss.has_deadline ? 1 : 0));
 }
 
 }  // namespace
@@ -86,25 +86,37 @@ void ConflictLog::load() {
 }
 
 void ConflictLog::index(const Loss& loss, std::uint64_t number) {
-  entries_[loss.loser.tag.dot] = {number & INT64_MAX, loss.expires_ms != 0};
-  digest_ += loss_hash(loss);
+  const LossId id = id_of(loss);
+  entries_[{id.dot, id.element}] = {number & INT64_MAX, id.has_deadline};
+  digest_ += loss_hash(id);
   if (loss.bodies_kept) body_bytes_ += loss.bytes();
 }
 
 void ConflictLog::unindex(const Loss& loss) {
-  entries_.erase(loss.loser.tag.dot);
-  digest_ -= loss_hash(loss);
+  const LossId id = id_of(loss);
+  entries_.erase({id.dot, id.element});
+  digest_ -= loss_hash(id);
   if (loss.bodies_kept) body_bytes_ -= loss.bytes();
 }
 
+LossId ConflictLog::id_of(const Loss& loss) const {
+  const bool is_part = has_elements_ && is_element(loss.key);
+  return {loss.loser.tag.dot, loss.expires_ms != 0, is_part ? xxh3(loss.key) | 2 : 0};
+}
+
+bool ConflictLog::lists(const Dot& write) const {
+  const auto first = entries_.lower_bound({write, 0});
+  return first != entries_.end() && first->first.first == write;
+}
+
 bool ConflictLog::has(const LossId& id) const {
-  const auto known = entries_.find(id.dot);
+  const auto known = entries_.find({id.dot, id.element});
   return known != entries_.end() && (known->second.has_deadline != 0 || !id.has_deadline);
 }
 
 void ConflictLog::add(const Loss& loss) {
   CAPSTAN_ASSERT(loss.bodies_kept);
-  const auto known = entries_.find(loss.loser.tag.dot);
+  const auto known = entries_.find({loss.loser.tag.dot, id_of(loss).element});
   if (known == entries_.end()) {
     table_.put(Space::kConflict, conflict_row(next_), stored_loss(loss));
     index(loss, next_++);
@@ -161,7 +173,10 @@ std::vector<std::pair<std::uint64_t, Loss>> ConflictLog::losses(std::uint64_t af
 }
 
 void ConflictLog::for_each_dot(const std::function<void(const Dot&)>& visit) const {
-  for (const auto& [dot, entry] : entries_) visit(dot);
+  Dot last;
+  for (const auto& [id, entry] : entries_) {
+    if (std::exchange(last, id.first) != id.first) visit(id.first);
+  }
 }
 
 bool ConflictLog::is_stored(const Base& base, std::uint64_t number) const {

@@ -3,7 +3,8 @@
 //
 // The log keeps the latest kEntriesMax entries, and the values of the latest kConflictLogBytesMax.
 //
-// Invariants: a write has at most one entry. The numbers of the entries are consecutive.
+// Invariants: a write has at most one entry for each row. The numbers of the entries are
+// consecutive.
 #pragma once
 
 #include <cstddef>
@@ -26,12 +27,15 @@ class ConflictLog {
 
   explicit ConflictLog(Table& table) : table_(table) {}
   void load();
+  // A write to a key can lose in several elements, and then has an entry for each. Call this first.
+  void tell_elements_apart() { has_elements_ = true; }
 
   // For a write that is listed already, this can only add the deadline.
   void add(const Loss& loss);
   // Whether add() would change nothing.
   bool has(const LossId& id) const;
-  static LossId id_of(const Loss& loss) { return {loss.loser.tag.dot, loss.expires_ms != 0}; }
+  bool lists(const Dot& write) const;
+  LossId id_of(const Loss& loss) const;
 
   std::uint64_t total() const { return next_ - 1; }
   std::uint64_t dropped() const { return dropped_; }  // entries that have lost their values
@@ -61,7 +65,8 @@ class ConflictLog {
   std::uint64_t next_ = 1, first_body_ = 1, dropped_ = 0;
   std::uint64_t digest_ = 0;
   std::size_t body_bytes_ = 0;
-  std::map<Dot, Entry> entries_;
+  bool has_elements_ = false;
+  std::map<std::pair<Dot, std::uint64_t>, Entry> entries_;  // by write and element
 };
 
 }  // namespace capstan::ap

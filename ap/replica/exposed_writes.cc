@@ -33,8 +33,9 @@ std::vector<std::string> ExposedWrites::older_than_horizon(const Beat& beat,
   if (beat.forgotten < earliest_) return keys;
   for (const auto& [actor, last] : dots_.entries()) cells.index().of(actor, last, keys);
   std::erase_if(keys, [&](const std::string& key) {
-    const LwwTag tag = cells.load(key)->tag;
-    return !dots_.covers(tag.dot) || tag.stamp > beat.forgotten || beat.vector.covers(tag.dot);
+    const LwwTag tag = cells.load(key).value_or(Cell()).tag;
+    return !tag.dot || !dots_.covers(tag.dot) || tag.stamp > beat.forgotten ||
+           beat.vector.covers(tag.dot);
   });
   return keys;
 }

@@ -45,6 +45,7 @@ class ExposedWrites {
   bool held_back_from(MemberId peer) const {
     return provisional_.any() || (!dots_.empty() && !is_checked(peer));
   }
+  bool may_precede(Stamp horizon) const { return !dots_.empty() && earliest_ <= horizon; }
   // The keys that must be rewritten before the sender of `beat` gets them.
   //   cost  one pass over the unstable exposed writes, and only if the clock was behind
   std::vector<std::string> older_than_horizon(const Beat& beat, const CellStore& cells) const;

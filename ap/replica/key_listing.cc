@@ -2,6 +2,7 @@
 
 #include <utility>
 
+#include "ap/key/stored_key.h"
 #include "ap/replica/cell.h"
 #include "core/util/check.h"
 #include "core/util/hash.h"
@@ -11,7 +12,7 @@ namespace capstan::ap {
 bool KeyListing::advance() {
   if (std::exchange(complete_, true)) return true;
   std::size_t left = keys_per_step_;
-  table_.scan(Space::kCell, resume_at_, {}, [&](ByteView key, ByteView) {
+  const auto take = [&](ByteView key) {
     if (left-- == 0) {
       resume_at_ = key;
       complete_ = false;
@@ -19,13 +20,22 @@ bool KeyListing::advance() {
     }
     keys_[bucket_of(key)].emplace_back(key);
     return true;
-  });
+  };
+  if (!reads_keys_) {
+    table_.scan(Space::kCell, resume_at_, {}, [&](ByteView key, ByteView) { return take(key); });
+    if (!complete_) return false;
+    reads_keys_ = true;
+    resume_at_.clear();
+  }
+  table_.scan(kKeySpace, concat(kHeadPrefix, resume_at_), kHeadsEnd,
+              [&](ByteView row, ByteView) { return take(row.substr(kHeadPrefix.size())); });
   return complete_;
 }
 
 // The requester may have seen the new key's write, so the change index would not select the key.
-void KeyListing::key_added(Bucket bucket, const std::string& key) {
-  if (complete_ ? role_ == Role::kServer : key < resume_at_) keys_[bucket].push_back(key);
+void KeyListing::key_added(Bucket bucket, const std::string& key, bool is_key) {
+  const bool is_passed = is_key == reads_keys_ ? key < resume_at_ : reads_keys_;
+  if (complete_ ? role_ == Role::kServer : is_passed) keys_[bucket].push_back(key);
 }
 
 // The comparison may have found the key equal on both sides, and the requester must erase it too.
@@ -52,13 +62,20 @@ bool KeyListing::encode(SymbolRange& out) {
     for (; next_key_ < keys.size(); ++next_key_) {
       if (left-- == 0) return false;
       const std::string& key = keys[next_key_];
+      bool is_row = false;
       table_.show(Space::kCell, key, [&](ByteView stored) {
+        is_row = true;
         const Cell cell = decode_cell(stored);
         // The hash covers no mark, so a marked cell always differs.
         const std::uint64_t salt = cell.marked ? 1U + std::to_underlying(role_) : 0U;
         if (cell.live() || cell.marked)
           items_.push_back({xxh3(key), hash_of(key, cell).low + salt});
       });
+      if (is_row) continue;
+      // The digest covers no garbage, so a key with garbage always differs.
+      const StoredKey stored(KeyRows(table_), key);
+      const std::uint64_t salt = stored.notes().has_garbage() ? 1U + std::to_underlying(role_) : 0U;
+      if (!stored.is_empty()) items_.push_back({xxh3(key), stored.digest().low + salt});
     }
   }
   for (left *= kItemsPerKey; out.added < items_.size(); ++out.added) {

@@ -38,7 +38,8 @@ class KeyListing {
   bool advance();
   bool complete() const { return complete_; }
   const std::vector<std::string>& keys(Bucket bucket) const { return keys_[bucket]; }
-  void key_added(Bucket bucket, const std::string& key);
+  // `is_key`: it is in ap/replica/key_store.h, and not a row.
+  void key_added(Bucket bucket, const std::string& key, bool is_key = false);
   void key_erased(const std::string& key);
 
   // Selects the buckets that encode() covers.
@@ -58,6 +59,7 @@ class KeyListing {
   std::size_t keys_per_step_;
   std::array<std::vector<std::string>, kBuckets> keys_;
   std::string resume_at_;
+  bool reads_keys_ = false;  // after the rows
   bool complete_ = false;
   std::vector<Bucket> selected_;
   std::size_t next_bucket_ = 0, next_key_ = 0;  // to be hashed into items_

@@ -324,12 +324,36 @@ void LocalWriter::remove_part(const std::string& key, const Cell& cell, const Ce
   if (!part.counter.empty()) reset(key, part.counter, expiry);
 }
 
+LwwTag LocalWriter::begin_key_write(Bucket bucket, std::optional<Stamp> stamp) {
+  if (trial_ != nullptr) return {trial_clock_.draw(causal_.time().now), causal_.next_dot()};
+  const Dot dot = begin_write(bucket);
+  const LwwTag tag{stamp ? *stamp : causal_.draw_stamp(), dot};
+  causal_.clock().observe(tag.stamp);
+  exposed_.add(tag);
+  return tag;
+}
+
+void LocalWriter::finish_key_write(ByteView key, const KeyState& delta, Stamp stamp,
+                                   bool is_expiry) {
+  const Dot dot = causal_.next_dot();
+  if (trial_ == nullptr) {
+    batch_bytes_ += packer_.add(key, delta, stamp, is_expiry);
+    batch_->last = dot.sequence;
+  }
+  causal_.add(dot);
+}
+
+void LocalWriter::set_follows_merge(bool follows) {
+  close_batch();
+  follows_merge_ = follows;
+}
+
 void LocalWriter::close_batch() {
   if (!batch_) return;
   batch_->packed = shared_bytes(packer_.finish(*batch_));
-  journal_.log_data(
-      salvaged_row_.empty() ? head_of(RecordKind::kLocal) : head_brought_back(salvaged_row_),
-      batch_->packed);
+  const RecordKind kind = follows_merge_ ? RecordKind::kAfterMerge : RecordKind::kLocal;
+  journal_.log_data(salvaged_row_.empty() ? head_of(kind) : head_brought_back(salvaged_row_),
+                    batch_->packed);
   // A push precedes the disk write, and a crash between the two would restore the row again. The
   // peers therefore pull restored writes.
   if (salvaged_row_.empty() || mutants::salvage_pushed) pusher_.add(*std::move(batch_));
@@ -343,7 +367,7 @@ void LocalWriter::close_batch_if_large() {
 
 // Replay applies the parts of a request together, and the peers get them in one sync.
 void LocalWriter::split_batch() {
-  if (!mutants::split_batch_torn) {
+  if (!mutants::split_batch_torn && !follows_merge_) {
     journal_.log_mark(mark_of(RecordKind::kInUse, batch_->origin, kBatchContinues));
   }
   mutants::split_batch_pushed ? close_batch() : cancel_pushes();
@@ -363,6 +387,7 @@ void LocalWriter::run_trial(RequestBudget& budget, const std::function<void()>& 
   VersionVector before = causal_.vector();
   cells_.begin_trial();
   trial_ = &budget;
+  trial_clock_ = causal_.clock();
   request();
   trial_ = nullptr;
   cells_.end_trial();

@@ -63,6 +63,12 @@ class LocalWriter {
   void hide_part(const std::string& key, const Cell& cell, const CellPart& part, ExpiryMark mark);
   std::size_t answer_marks(const std::string& key);
   void finalize_marks(const std::string& key);
+  // For ap/replica/key_editor.h. Nothing else may write between the two calls.
+  LwwTag begin_key_write(Bucket bucket, std::optional<Stamp> stamp);
+  void finish_key_write(ByteView key, const KeyState& delta, Stamp stamp, bool is_expiry);
+  // Closes the batch. While this is set, WAL replay applies a batch only after the next merge.
+  void set_follows_merge(bool follows);
+
   bool in_trial() const { return trial_ != nullptr; }
   // A real write cannot be undone, because it enters the ledger, the change index and the batch.
   void run_trial(RequestBudget& budget, const std::function<void()>& request);
@@ -98,6 +104,8 @@ class LocalWriter {
   std::size_t batch_bytes_ = 0;
   DeltaPacker packer_;  // holds the updates of batch_
   std::string salvaged_row_;
+  bool follows_merge_ = false;
+  Hlc trial_clock_;
   RequestBudget* trial_ = nullptr;  // during run_trial()
 };
 

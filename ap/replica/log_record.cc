@@ -26,6 +26,8 @@
 //                                     The value of "ap.q"
 //   13 copied conflicts (cluster version 4)
 //                                     Entries as in ap/wire/loss.h
+//   14 local write that follows the next remote write or sync (only with keys)
+//                                     Empty. The body is a delta.
 //
 // Replay skips dots that are already covered, and buckets and requests whose last part is missing.
 // After a WAL gap, it checks the causal dependencies of deltas again and ignores chunks, up to the
@@ -108,6 +110,7 @@ Result<LogRecord> read_record(const RecoveredRecord& record) {
   switch (out.kind) {
     case RecordKind::kLocal:
     case RecordKind::kRemote:
+    case RecordKind::kAfterMerge:
       break;
     case RecordKind::kBroughtBack:
     case RecordKind::kVoter:

@@ -7,6 +7,7 @@
 #include "ap/replica/late_write.h"
 #include "ap/replica/log_record.h"
 #include "ap/replica/moment.h"
+#include "ap/replica/salvaged_keys.h"
 #include "ap/replica/unstamped_deletes.h"
 #include "ap/replica/user_rows.h"
 #include "ap/wire/mutants.h"
@@ -132,20 +133,32 @@ void Rebuild::tick() {
     const bool salvages = (settled != nullptr ? *settled : peer.claim).keeps_back;
     if (salvages && peer.actor < causal_.actor() && !mutants::concurrent_restores) return;
   }
-  std::vector<std::pair<std::string, Cell>> rows;
+  std::vector<std::pair<std::string, std::string>> rows;
   table_.scan(Space::kMeta, first_pending(), kKeptEnd, [&](ByteView name, ByteView value) {
-    rows.emplace_back(name.substr(kKeptPrefix.size()), decode_cell(value));
+    rows.emplace_back(name.substr(kKeptPrefix.size()), value);
     return rows.size() < kRowsPerTick;
   });
   has_salvage_ = rows.size() == kRowsPerTick;
   for (auto& [row, salvaged] : rows) {
-    if (takes_marks(key_of(row))) apply_marks(salvaged, nullptr);
     // One WAL record holds the writes and marks the row done, so a crash keeps both or neither.
     writer_.set_salvaged_row(row);
-    restore(row, salvaged);
+    restore_row(row, salvaged);
     writer_.set_salvaged_row({});
     mark_restored(row);
   }
+}
+
+void Rebuild::restore_row(const std::string& row, ByteView salvaged) {
+  const std::string key = key_of(row);
+  if (is_salvaged_key(salvaged)) {
+    return KeyRestorer({peers_, causal_, stability_, cells_.books(), keys_, editor_}, key,
+                       decode_salvaged_key(salvaged),
+                       [&](const Dot& write) { return has_moved(key, write); })
+        .restore();
+  }
+  Cell cell = decode_cell(salvaged);
+  if (takes_marks(key)) apply_marks(cell, nullptr);
+  restore(row, cell);
 }
 
 // After a sync with every member, no replica has a retired actor's write that is unseen here.

@@ -36,6 +36,7 @@
 #include <utility>
 
 #include "ap/replica/expiry_sealer.h"
+#include "ap/replica/key_restorer.h"
 #include "ap/replica/local_writer.h"
 #include "ap/replica/refill.h"
 #include "ap/replica/stability.h"
@@ -45,7 +46,8 @@ namespace capstan::ap {
 class Rebuild {
  public:
   Rebuild(Table& table, Journal& journal, const PeerTable& peers, const CausalState& causal,
-          CellStore& cells, const Stability& stability, LocalWriter& writer, ExpirySealer& sealer)
+          CellStore& cells, const Stability& stability, LocalWriter& writer, ExpirySealer& sealer,
+          const KeyStore& keys, KeyEditor& editor)
       : table_(table),
         journal_(journal),
         peers_(peers),
@@ -53,7 +55,9 @@ class Rebuild {
         cells_(cells),
         stability_(stability),
         writer_(writer),
-        sealer_(sealer) {}
+        sealer_(sealer),
+        keys_(keys),
+        editor_(editor) {}
 
   void load();
   // Earlier WAL records belong to the corrupted storage.
@@ -83,6 +87,7 @@ class Rebuild {
   bool has_moved(const std::string& name, const Dot& dot) const;
   std::optional<Cell> salvaged_expiry(const std::string& row) const;
   bool has_expired(const std::string& row, const Cell& salvaged) const;
+  void restore_row(const std::string& row, ByteView salvaged);
   void restore(const std::string& row, const Cell& salvaged);
   std::string restored_time(const std::string& salvaged) const;
   void restore_register(const std::string& row, const Cell& salvaged, bool expired);
@@ -101,6 +106,8 @@ class Rebuild {
   const Stability& stability_;
   LocalWriter& writer_;
   ExpirySealer& sealer_;
+  const KeyStore& keys_;
+  KeyEditor& editor_;
   RefillState state_;
   std::optional<std::map<std::string, VersionVector>> moved_;
   bool awaits_moved_ = false;

@@ -6,8 +6,10 @@
 #include <tuple>
 #include <utility>
 
+#include "ap/key/key_rows.h"
 #include "ap/replica/cell.h"
 #include "ap/replica/log_record.h"
+#include "ap/replica/salvaged_keys.h"
 #include "ap/replica/saved_state.h"
 #include "ap/replica/unsalvaged.h"
 #include "ap/wire/group.h"
@@ -20,6 +22,7 @@ namespace capstan::ap {
 namespace {
 
 using Cells = std::map<std::string, Cell, std::less<>>;
+using KeptKeys = std::map<std::string, std::string>;  // by row
 
 constexpr ByteView kUnsalvagedName = "ap.y";  // in Space::kMeta
 
@@ -82,20 +85,29 @@ Cells cells_to_keep(const WholeRecords& each, Known& before) {
 }
 
 // What older bases had and what is not back yet, by row.
-Cells kept_before(const WholeRecords& each, const RefillState& refill) {
+Cells kept_before(const WholeRecords& each, const RefillState& refill, KeptKeys& keys) {
   Cells out;
   each(Space::kMeta, [&](ByteView name, ByteView value) {
     if (!name.starts_with(kKeptPrefix)) return true;
     const ByteView row = name.substr(kKeptPrefix.size());
-    if (row > refill.done) out.emplace(row, decode_cell(value));
+    if (row <= refill.done) return true;
+    if (is_salvaged_key(value)) {
+      keys.emplace(row, value);
+    } else {
+      out.emplace(row, decode_cell(value));
+    }
     return true;
   });
   return out;
 }
 
 // What came after the last checkpoint.
-void take(Cells& cells, const Delta& delta, bool is_local) {
+void take(Cells& cells, SalvagedKeys& keys, const Delta& delta, bool is_local) {
   for (const Update& update : delta.updates) {
+    if (update.state) {
+      keys.add(update.key, *update.state);
+      continue;
+    }
     const Dot dot{delta.origin, update.sequence};
     Cell& cell = cells[update.key];
     cell.counter.merge(update.counter);
@@ -130,7 +142,13 @@ void take_over(Cell& cell, Cell& older) {
 std::vector<Change> refill_rows(const WholeRecords& each, const std::vector<RecoveredRecord>& log) {
   Known before = known(each);
   Cells cells = cells_to_keep(each, before);
-  Cells kept = kept_before(each, before.refill);
+  KeptKeys kept_keys;
+  Cells kept = kept_before(each, before.refill, kept_keys);
+  SalvagedKeys keys(before.state ? before.state->trimmed : VersionVector());
+  each(kKeySpace, [&](ByteView name, ByteView row) {
+    before.revision = std::max(before.revision, keys.add_row(name, row));
+    return true;
+  });
   for (const RecoveredRecord& record : log) {
     const Result<LogRecord> read = read_record(record);
     CAPSTAN_ASSERT(read);  // the log has checked its checksums
@@ -140,10 +158,10 @@ std::vector<Change> refill_rows(const WholeRecords& each, const std::vector<Reco
     if (!read->group.empty()) before.group.merge(group_of(read->group));
     if (record.position < before.refill.from) continue;  // is among what was kept
     if (record.type != RecordType::kDelta || read->kind == RecordKind::kSlice) continue;
-    if (read->kind == RecordKind::kBroughtBack) kept.erase(read->row);
+    if (read->kind == RecordKind::kBroughtBack) kept.erase(read->row), kept_keys.erase(read->row);
     const Result<Delta> delta = unpack_delta(read->packed);
     CAPSTAN_ASSERT(delta);
-    take(cells, *delta, read->kind == RecordKind::kLocal);
+    take(cells, keys, *delta, read->kind == RecordKind::kLocal);
   }
   std::vector<Change> rows;
   if (!before.group.all().empty()) {
@@ -155,6 +173,9 @@ std::vector<Change> refill_rows(const WholeRecords& each, const std::vector<Reco
   now.number = before.refill.number + 1;
   // Where the record is lost that has this number, no row may take the place of one kept before.
   if (!kept.empty()) now.number = std::max(now.number, number_of(kept.rbegin()->first) + 1);
+  if (!kept_keys.empty())
+    now.number = std::max(now.number, number_of(kept_keys.rbegin()->first) + 1);
+  for (const auto& [row, older] : kept_keys) keys.add(key_of(row), decode_salvaged_key(older));
   for (auto& [row, older] : kept) {
     if (const auto at = cells.find(key_of(row)); at != cells.end()) take_over(at->second, older);
   }
@@ -162,6 +183,10 @@ std::vector<Change> refill_rows(const WholeRecords& each, const std::vector<Reco
   for (const auto& [row, cell] : kept) {
     if (!cell.empty()) rows.push_back({Space::kMeta, kept_name(row), encode_cell(cell)});
   }
+  keys.each([&](const std::string& key, std::string row) {
+    rows.push_back({Space::kMeta, kept_name(row_of(now.number, key)), std::move(row)});
+  });
+  std::ranges::sort(rows, {}, &Change::key);
   now.from = log.empty() ? before.refill.from : log.back().position + 1;
   rows.push_back({Space::kMeta, std::string(kRefillName), encode_refill(now)});
   if (before.state) before.unsalvaged.join(before.state->trimmed);

@@ -48,10 +48,12 @@ void RemoteApplier::receive(MemberId from, Delta&& delta) {
 }
 
 void RemoteApplier::deliver(Delta& delta) {
+  if (!merger_.accepts(delta)) return;  // a sync brings it
   sealer_.before_merge(delta);
   writer_.close_batch();
   if (!delta.packed) delta.packed = shared_bytes(pack_delta(delta));
   apply(delta);
+  merger_.finish();
   journal_.log_pushed(delta.packed);
   sealer_.after_merge();
 }
@@ -74,6 +76,10 @@ void RemoteApplier::apply(Delta& delta) {
     const Bucket bucket = bucket_of(update.key);
     const Dot dot{delta.origin, update.sequence};
     if (causal_.context(bucket).covers(dot)) continue;
+    if (update.state) {
+      merger_.merge(delta, update);
+      continue;
+    }
     Cell cell;
     if (update.beside) {
       causal_.clock().observe(update.stamp);
@@ -102,6 +108,7 @@ void RemoteApplier::apply(Delta& delta) {
 void RemoteApplier::receive(const std::vector<SyncSlice>& parts, const SyncProgress& progress) {
   sealer_.before_merge(parts);
   writer_.close_batch();
+  std::vector<std::string> heads;
   for (const SyncSlice& part : parts) {
     SliceContext context{
         .vector = part.vector, .trimmed = part.trimmed, .forgotten = part.forgotten};
@@ -110,8 +117,12 @@ void RemoteApplier::receive(const std::vector<SyncSlice>& parts, const SyncProgr
     if (ends_read && progress.listing) context.drops = find_collected(parts, progress);
     stale_.find_incoming(part, context.drops);
     std::ranges::sort(context.drops);
-    journal_.log_data(head_of_slice(context), part.packed);
-    apply(part, context);
+    heads.push_back(head_of_slice(context));
+    apply(part, context, progress.listing ? progress.deleted.get() : nullptr);
+  }
+  merger_.finish();
+  for (std::size_t i = 0; i < parts.size(); ++i) {
+    journal_.log_data(std::move(heads[i]), parts[i].packed);
   }
   stale_.write_deletes();
   sealer_.after_merge();
@@ -141,6 +152,13 @@ KeyDots RemoteApplier::find_collected(const std::vector<SyncSlice>& parts,
       const auto at = sent.find(key);
       const CellState* theirs = at == sent.end() ? nullptr : at->second;
       if (theirs == nullptr && last.compared && !differing.contains(xxh3(key))) continue;
+      if (keys_.holds(key)) {
+        const std::vector<KeyHead::Writer> writers = keys_.read(key)->head().writers();
+        if (theirs == nullptr && !writers.empty()) {
+          out.emplace_back(key, Dot{writers.front().actor, writers.front().last});
+        }
+        continue;
+      }
       const std::optional<Cell> cell = cells_.load(key);
       if (!cell) continue;
       // The sender can hold a counter and have collected the slots of single actors.
@@ -169,7 +187,8 @@ bool RemoteApplier::lacks_value(const CellState& state) const {
   return cell && cell->tag.dot == state.dot && cell->deletes;
 }
 
-void RemoteApplier::apply(const SyncSlice& slice, const SliceContext& context) {
+void RemoteApplier::apply(const SyncSlice& slice, const SliceContext& context,
+                          const DeletedKeys* deleted) {
   CAPSTAN_ASSERT(!writer_.has_batch());
   const auto sender = [&](Bucket bucket) {
     return Sender{Source::kSlice, {context.vector, find_ahead(slice.ahead, bucket)}};
@@ -177,6 +196,10 @@ void RemoteApplier::apply(const SyncSlice& slice, const SliceContext& context) {
   for (const CellState& state : slice.cells) {
     const Bucket bucket = bucket_of(state.key);
     if (bucket < slice.first_bucket || bucket > slice.end_bucket) continue;
+    if (state.state) {
+      merger_.merge(state, slice, context.vector, deleted);
+      continue;
+    }
     const auto saw = [seen = causal_.context(bucket)](const Dot& dot) { return seen.covers(dot); };
     const bool new_register = state.dot && !saw(state.dot);
     // A full sync can show an old copy that its mark was answered long ago.
@@ -201,7 +224,10 @@ void RemoteApplier::apply(const SyncSlice& slice, const SliceContext& context) {
     if (!mutants::late_deadline_unlisted) add_deadlines(cells_.books().log(), state.key, cell);
     merge(bucket, state.key, std::move(cell), sender(bucket));
   }
-  for (const auto& [key, dot] : context.drops) drop(key, dot, sender(bucket_of(key))(dot));
+  for (const auto& [key, dot] : context.drops) {
+    keys_.holds(key) ? merger_.merge_absent(key, slice, context.vector, deleted)
+                     : drop(key, dot, sender(bucket_of(key))(dot));
+  }
   causal_.add(slice, context.vector, context.cover);
   stability_.raise_horizon(context.trimmed, context.forgotten);
   if (slice.last && !mutants::deleted_keys_ignored) {

@@ -13,6 +13,7 @@
 
 #include "ap/replica/delta_buffer.h"
 #include "ap/replica/expiry_sealer.h"
+#include "ap/replica/key_merger.h"
 #include "ap/replica/local_writer.h"
 #include "ap/replica/log_record.h"
 #include "ap/replica/stability.h"
@@ -32,7 +33,8 @@ struct SyncProgress {
 class RemoteApplier {
  public:
   RemoteApplier(Journal& journal, CausalState& causal, CellStore& cells, DeltaBuffer& buffer,
-                Stability& stability, LocalWriter& writer, StaleWrites& stale, ExpirySealer& sealer)
+                Stability& stability, LocalWriter& writer, StaleWrites& stale, ExpirySealer& sealer,
+                KeyStore& keys, KeyMerger& merger)
       : journal_(journal),
         causal_(causal),
         cells_(cells),
@@ -40,7 +42,9 @@ class RemoteApplier {
         stability_(stability),
         writer_(writer),
         stale_(stale),
-        sealer_(sealer) {}
+        sealer_(sealer),
+        keys_(keys),
+        merger_(merger) {}
 
   // Applies and logs a new delta, or buffers it until its dependencies have arrived.
   void receive(MemberId from, Delta&& delta);
@@ -48,8 +52,10 @@ class RemoteApplier {
   void receive(const std::vector<SyncSlice>& parts, const SyncProgress& progress);
   // These do not log, and serve WAL replay too. They skip the dots that are covered.
   void apply(Delta& delta);  // moves the values out
-  void apply(const SyncSlice& slice, const SliceContext& context);
+  void apply(const SyncSlice& slice, const SliceContext& context,
+             const DeletedKeys* deleted = nullptr);
 
+  KeyMerger& keys() { return merger_; }
   const DeltaBuffer& buffer() const { return buffer_; }
   // How often a write older than a collected tombstone has revived its key.
   std::uint64_t resurrections() const { return resurrections_; }
@@ -93,6 +99,8 @@ class RemoteApplier {
   LocalWriter& writer_;
   StaleWrites& stale_;
   ExpirySealer& sealer_;
+  KeyStore& keys_;
+  KeyMerger& merger_;
   std::uint64_t resurrections_ = 0;
 };
 

@@ -36,6 +36,7 @@ bool awaits_member_list(const PeerTable& peers, MemberId self) {
 Replica::Replica(ReplicaOptions options, Table& table)
     : options_(std::move(options)), table_(table) {
   for (const MemberId peer : options_.peers) add_peer(peer);
+  if (stores_keys()) books().log().tell_elements_apart();
 }
 
 void Replica::tick() {
@@ -50,11 +51,21 @@ void Replica::tick() {
   stale_.write_deletes();  // those that WAL replay has queued
   rebuild_.tick();
   if (cluster_version() >= ClusterVersion::k4 && !client_.paused()) conflicts_.tick();
-  const bool collects = ticks_ % kCollectTicks == 0 || tombstones() > kTombstoneBacklog;
+  const bool collects = ticks_ % kCollectTicks == 0 || cells_.tombstones() > kTombstoneBacklog;
   if (collects && !server_.serves_full_sync() && !awaits_member_list(peers_, options_.member)) {
     stability_.collect(withholds_writes() || !excluded_.empty());
   }
   if (ticks_ % kListRetiredTicks == 0) stability_.list_retired();
+}
+
+// A sync that is being published can still restore an expired write, or bring what a delete covers.
+bool Replica::collect_keys(bool may_write, bool is_first) {
+  if (keys_.totals().with_garbage == 0) return false;
+  const bool must_stay = server_.serves_full_sync() ||
+                         awaits_member_list(peers_, options_.member) || withholds_writes() ||
+                         !excluded_.empty();
+  return sweeper_.collect({must_stay ? VersionVector() : stability_.collectable(),
+                           !has_staged_sync(), may_write && !is_publishing(), is_first});
 }
 
 // During a sync, only the bucket of the expiry row tells which renewals this replica has merged.
@@ -76,6 +87,7 @@ void Replica::recover(const Recovered& recovered) {
   causal_.restore(state);
   causal_.retired().load(table_);
   cells_.restore(state);
+  keys_.restore(state);
   exposed_.restore(state);
   stability_.raise_horizon(state.trimmed, state.forgotten);
   peers_.set_group(table_.get(Space::kMeta, kGroupName).value_or(""));
@@ -107,6 +119,7 @@ void Replica::save() {
   causal_.retired().save(table_);
   provisional_.save(table_, vector());
   books().save();
+  keys_.save();
 }
 
 // Every member has the snapshot, so its dot counts as trimmed.
@@ -116,8 +129,14 @@ void Replica::begun(const Actor& origin) {
 }
 
 Journal::Summary Replica::summary() const {
-  return {vector(), digest(),     ahead_hash(),       stability_.forgotten(),
-          wall(),   group_hash(), withholds_writes(), causal_.retired().name(),
+  return {vector(),
+          digest(),
+          ahead_hash(),
+          stability_.forgotten(),
+          wall(),
+          group_hash(),
+          withholds_writes(),
+          causal_.retired().name(),
           books().log().summary()};
 }
 
@@ -243,7 +262,9 @@ bool Replica::took_over(MemberId peer) const {
   const Claim* claim = stability_.settled(peer);
   if (claim == nullptr || claim->keeps_back) return false;
   if (!conflicts_.has_log_of(peer) && !mutants::conflicts_left_behind) return false;
-  const auto has_seen_marks = [&](const std::string& key) { return covers_marks(*claim, load(key)); };
+  const auto has_seen_marks = [&](const std::string& key) {
+    return covers_marks(*claim, load(key));
+  };
   return std::ranges::all_of(marks().awaited(), has_seen_marks) || mutants::contents_left_behind;
 }
 

@@ -42,6 +42,8 @@
 #include <vector>
 
 #include "ap/replica/conflict_exchange.h"
+#include "ap/replica/key_seeder.h"
+#include "ap/replica/key_sweeper.h"
 #include "ap/replica/rebuild.h"
 #include "ap/replica/sync_client.h"
 #include "ap/replica/sync_server.h"
@@ -110,19 +112,41 @@ class Replica {
   void cut_if_large() { writer_.close_batch_if_large(); }
   // Runs `request` and then discards its writes. A row that is too large exceeds `budget`.
   void run_trial(RequestBudget& budget, const std::function<void()>& request) {
+    keys_.set_trial(true);
     writer_.run_trial(budget, request);
+    keys_.set_trial(false);
   }
   bool in_trial() const { return writer_.in_trial(); }
   // Sets or removes a row of the initial snapshot (ap/engine/beginning.h), without logging it.
   void begin_with(const Actor& origin, const std::string& key, std::optional<std::string> value) {
-    cells_.seed(origin, key, std::move(value));
+    keys_.holds(key) ? seeder_.seed(origin, key, std::move(value))
+                     : cells_.seed(origin, key, std::move(value));
   }
   // The initial snapshot is complete.
   void begun(const Actor& origin);
 
+  // See ReplicaOptions::stores_keys.
+  bool stores_keys() const { return keys_.is_active(); }
+  KeyStore& key_store() { return keys_; }
+  const KeyStore& key_store() const { return keys_; }
+  KeyEditor& editor() { return editor_; }
+  // See ap/replica/key_sweeper.h. Both return whether more work may be due.
+  bool expire_keys(Micros upto) {
+    return sweeper_.expire(upto / kMillisecond, complete_until() / kMillisecond, revision());
+  }
+  std::set<std::string> take_merged_leases() { return merger_.take_merged_leases(); }
+  bool collect_keys(bool may_write, bool is_first);
+  // Whether a deadline may have passed by then.
+  bool may_expire(Micros upto) const {
+    return stores_keys() ? keys_.schedule().may_be_due(upto / kMillisecond)
+                         : moments().maybe_due(upto / kMillisecond);
+  }
+
   // Returns tombstones too.
   std::optional<Cell> load(ByteView key) const { return cells_.load(key); }
-  const std::optional<Moment>& expiry_of(const std::string& key) const { return cells_.expiry_of(key); }
+  const std::optional<Moment>& expiry_of(const std::string& key) const {
+    return cells_.expiry_of(key);
+  }
   void give_back(ByteView key, Cell&& cell) const { cells_.give_back(key, std::move(cell)); }
 
   void receive(MemberId from, Delta delta);
@@ -192,9 +216,11 @@ class Replica {
   std::uint64_t ahead_hash() const { return causal_.ahead_hash() + (owes_answers() ? 1 : 0); }
   Hash128 digest() const { return cells_.digest(); }
   Revision revision() const { return cells_.revision(); }
-  std::uint64_t keys() const { return cells_.keys(); }  // without the elements of collections
-  std::uint64_t expiring_keys() const { return cells_.expiring_keys(); }
-  std::uint64_t tombstones() const { return cells_.tombstones(); }
+  std::uint64_t keys() const {
+    return cells_.keys() + keys_.totals().keys;
+  }  // without collections that are rows
+  std::uint64_t expiring_keys() const { return cells_.expiring_keys() + keys_.totals().expiring; }
+  std::uint64_t tombstones() const { return cells_.tombstones() + keys_.totals().with_garbage; }
   std::size_t index_size() const { return cells_.index().size(); }
   const VersionVector& trimmed() const { return stability_.trimmed(); }
   bool diverged() const { return peers_.any_diverged(); }
@@ -306,6 +332,8 @@ class Replica {
   Zones zones_{options_, peers_};
   CausalState causal_{options_.node};
   CellStore cells_{table_, journal_};
+  KeyStore keys_{options_, table_, journal_, causal_, cells_};
+  KeySeeder seeder_{keys_};
   DeltaBuffer buffer_;
   ProvisionalWrites provisional_;
   ExposedWrites exposed_{provisional_};
@@ -313,16 +341,23 @@ class Replica {
   ConflictExchange conflicts_{options_, journal_, peers_, stability_, cells_.books().log()};
   Pusher pusher_{options_, journal_, exposed_, zones_};
   LocalWriter writer_{options_, journal_, peers_, causal_, cells_, provisional_, exposed_, pusher_};
-  TimestampRepair timestamps_{journal_, peers_, causal_, cells_, provisional_, exposed_, writer_};
+  KeyEditor editor_{options_, journal_, causal_, cells_, keys_, writer_};
+  KeySweeper sweeper_{causal_, keys_, stability_, writer_, editor_};
+  StaleKeys stale_keys_{journal_, cells_, keys_, exposed_, stability_, editor_};
+  KeyMerger merger_{journal_, causal_, cells_, keys_, stability_, writer_, editor_, stale_keys_};
+  TimestampRepair timestamps_{journal_, peers_,  causal_, cells_, provisional_,
+                              exposed_, writer_, keys_,   editor_};
   StaleWrites stale_{journal_, causal_, cells_, exposed_, stability_, writer_};
   ExpirySealer sealer_{options_, causal_, cells_, stability_, writer_};
-  Rebuild rebuild_{table_, journal_, peers_, causal_, cells_, stability_, writer_, sealer_};
-  RemoteApplier applier_{journal_, causal_, cells_, buffer_, stability_, writer_, stale_, sealer_};
+  Rebuild rebuild_{table_,     journal_, peers_,  causal_, cells_,
+                   stability_, writer_,  sealer_, keys_,   editor_};
+  RemoteApplier applier_{journal_, causal_, cells_,  buffer_, stability_,
+                         writer_,  stale_,  sealer_, keys_,   merger_};
   SyncStage stage_{options_, table_, journal_, causal_, cells_, applier_};
-  SyncClient client_{options_, rng_,    journal_, peers_, causal_,
-                     cells_,   writer_, applier_, stage_, zones_};
-  SyncServer server_{options_, rng_,       journal_, causal_, cells_,
-                     exposed_, stability_, writer_,  stage_};
+  SyncClient client_{options_, rng_,    journal_, peers_, causal_, cells_,
+                     keys_,    writer_, applier_, stage_, zones_};
+  SyncServer server_{options_, rng_,     journal_,   causal_, cells_,
+                     keys_,    exposed_, stability_, writer_, stage_};
   Dot last_answer_;
   std::vector<MemberId> excluded_;
 };

@@ -4,6 +4,7 @@
 #include <optional>
 #include <string>
 
+#include "ap/key/stored_key.h"
 #include "ap/replica/cell.h"
 #include "ap/replica/saved_state.h"
 
@@ -18,6 +19,9 @@ Status check_copy(const BaseView& copy, const std::function<bool()>& stopped) {
       if (space == Space::kMeta && key == kStateName) state = decode_state(value);
       if (space == Space::kCell && !is_tombstone(value)) {
         digests[bucket_of(key)].add(hash_of(key, decode_cell(value)));
+      }
+      if (space == kKeySpace && key.starts_with(kHeadPrefix)) {
+        digests[bucket_of(key.substr(kHeadPrefix.size()))].add(digest_of_row(key, value));
       }
       return !stopped();
     });

@@ -89,13 +89,19 @@ void Stability::collect(bool salvaging) {
   for (auto& [peer, claims] : claims_) settle_candidates(claims);
   // A rebuilt replica compares its salvaged cells with the others' values and tombstones.
   const auto salvages = [](const auto& at) { return at.second.settled.keeps_back; };
+  collectable_ = {};
   if (salvaging || std::ranges::any_of(claims_, salvages)) return;
   // A peer may have raised the horizon further, but only what is known here to be stable can go.
-  const VersionVector upto = stable();
-  const Stamp latest = cells_.collect(upto);
-  raise_horizon(upto, latest);
-  // The durable state already covers all that any member had when it agreed to the collection.
-  journal_.raise_forgotten(latest);
+  collectable_ = stable();
+  const Stamp latest = cells_.collect(collectable_);
+  trimmed_.join(collectable_);
+  raise_forgotten(latest);
+}
+
+// The durable state already covers all that any member had when it agreed to the collection.
+void Stability::raise_forgotten(Stamp stamp) {
+  forgotten_ = std::max(forgotten_, stamp);
+  journal_.raise_forgotten(stamp);
 }
 
 void Stability::raise_horizon(const VersionVector& trimmed, Stamp forgotten) {

@@ -49,6 +49,10 @@ class Stability {
   ExpiryContext context_of(const VersionVector& seen) const;
   // Garbage-collects stable tombstones. `salvaging`: see Rebuild::has_salvage().
   void collect(bool salvaging);
+  // What the last call of collect() has found stable. It is empty if garbage had to stay.
+  const VersionVector& collectable() const { return collectable_; }
+  // Takes the timestamp of a register that was collected within collectable().
+  void raise_forgotten(Stamp stamp);
 
   // The dots that have left the change index. A peer that lacks one needs a full sync. (I8)
   const VersionVector& trimmed() const { return trimmed_; }
@@ -76,7 +80,7 @@ class Stability {
   CausalState& causal_;
   CellStore& cells_;
   std::map<MemberId, Claims> claims_;
-  VersionVector trimmed_;
+  VersionVector trimmed_, collectable_;
   Stamp forgotten_;
 };
 

@@ -87,6 +87,7 @@ void StaleWrites::find_incoming(const SyncSlice& slice, KeyDots& out) {
   const bool sender_saw_deletes =
       slice.vector.covers(stability_.trimmed()) && !mutants::surviving_write_discarded;
   for (const CellState& state : slice.cells) {
+    if (state.state) continue;  // see ap/replica/stale_keys.h
     const BucketContext seen = causal_.context(bucket_of(state.key));
     const LwwTag write{state.stamp, state.dot};
     const bool is_old = state.dot && !state.deletes &&

@@ -233,8 +233,10 @@ void SyncClient::send_request() {
   for (std::size_t b = 0; request.full && b < kBuckets; ++b) {
     request.digests.push_back(cells_.digest(b));
     // The server may have garbage-collected a write that is only hidden here.
-    if (cells_.marks().any_in(b) && !mutants::hidden_rows_uncompared) ++request.digests.back().low;
+    const bool has_hidden = cells_.marks().any_in(b) || keys_.totals().with_garbage_in[b] > 0;
+    if (has_hidden && !mutants::hidden_rows_uncompared) ++request.digests.back().low;
   }
+  applier_.keys().ask_for_keys(request);
   Body body = std::move(request);
   journal_.sync_bytes().ident += pack(body).size() + kEnvelopeBytes;
   journal_.send_sync(session_->peer, std::move(body));
@@ -269,7 +271,10 @@ void SyncClient::receive(SyncSlice slice) {
     stage_.discard();
     return start(session.peer, session.full());
   }
-  if (!unfinished) accept(std::exchange(session.parts, {}));
+  if (!unfinished && !accept(std::exchange(session.parts, {}))) {
+    CAPSTAN_ASSERT(session.peer);  // an import has whole keys
+    return start(session.peer, session.full());
+  }
   if (mutants::early_cover) {
     for (const auto& [actor, upto] : progress.first_vector.entries()) causal_.add(Dot{actor, upto});
   }
@@ -279,14 +284,18 @@ void SyncClient::receive(SyncSlice slice) {
   request_more();
 }
 
-void SyncClient::accept(std::vector<SyncSlice> parts) {
-  if ((parts.back().last && !session_->staged) || mutants::slices_unstaged) {
+bool SyncClient::accept(std::vector<SyncSlice> parts) {
+  const bool is_staged = (!parts.back().last || session_->staged) && !mutants::slices_unstaged;
+  if (!applier_.keys().accepts(parts, is_staged)) return false;
+  if (!is_staged) {
     session_->progress.deleted = deleted_keys_of(parts.back());
-    return applier_.receive(parts, session_->progress);
+    applier_.receive(parts, session_->progress);
+    return true;
   }
   if (!std::exchange(session_->staged, true)) stage_.discard();
   staged_from_ = session_->peer;
   stage_.add(std::move(parts), session_->progress);
+  return true;
 }
 
 // Data that arrives faster than checkpoints can write it waits at the peer, not in memory.
@@ -301,6 +310,7 @@ void SyncClient::request_more() {
 void SyncClient::finish() {
   const MemberId peer = session_->peer;
   if (!peer) return session_.reset();
+  applier_.keys().sync_finished();
   peers_.correct_vector(peer, session_->progress.vector);
   session_.reset();
   lags_.at(peer).missing.reset();

@@ -28,14 +28,15 @@ namespace capstan::ap {
 class SyncClient {
  public:
   SyncClient(const ReplicaOptions& options, Rng& rng, Journal& journal, PeerTable& peers,
-             CausalState& causal, CellStore& cells, LocalWriter& writer, RemoteApplier& applier,
-             SyncStage& stage, const Zones& zones)
+             CausalState& causal, CellStore& cells, const KeyStore& keys, LocalWriter& writer,
+             RemoteApplier& applier, SyncStage& stage, const Zones& zones)
       : options_(options),
         rng_(rng),
         journal_(journal),
         peers_(peers),
         causal_(causal),
         cells_(cells),
+        keys_(keys),
         writer_(writer),
         applier_(applier),
         stage_(stage),
@@ -107,7 +108,8 @@ class SyncClient {
   void start(MemberId peer, bool full);
   void send_request();
   void send_sketch();
-  void accept(std::vector<SyncSlice> parts);
+  // False: the sync must begin again, and bring some keys whole.
+  bool accept(std::vector<SyncSlice> parts);
   void request_more();
   void finish();
 
@@ -117,6 +119,7 @@ class SyncClient {
   PeerTable& peers_;
   CausalState& causal_;
   CellStore& cells_;
+  const KeyStore& keys_;
   LocalWriter& writer_;
   RemoteApplier& applier_;
   SyncStage& stage_;

@@ -188,7 +188,9 @@ void SyncServer::compare(MemberId to, Session& session) {
 // equal. Digests do not cover the writes that marks hide, and later writes still depend on those.
 bool SyncServer::needs_whole(const SyncRequest& request, Bucket bucket) const {
   const BucketContext theirs{request.vector, find_ahead(request.ahead, bucket)};
-  const bool has_marks = cells_.marks().any_in(bucket) && !mutants::stable_marks_unsent;
+  const bool has_hidden =
+      cells_.marks().any_in(bucket) || keys_.totals().with_garbage_in[bucket] > 0;
+  const bool has_marks = has_hidden && !mutants::stable_marks_unsent;
   return request.full && (has_marks || request.digests[bucket] != cells_.digest(bucket)) &&
          !theirs.covers(stability_.trimmed());
 }
@@ -206,13 +208,17 @@ void SyncServer::take_snapshot(Session& session) {
   for (std::size_t b = 0; b < kBuckets; ++b) {
     session.whole[b] = needs_whole(session.request, static_cast<Bucket>(b));
   }
-  session.snapshot = cells_.snapshot([whole = session.whole, vector = session.request.vector,
-                                      ahead = session.request.ahead](Bucket at, const Cell& cell) {
-    const BucketContext theirs{vector, find_ahead(ahead, at)};
-    bool needed = whole[at];
-    cell.each_dot([&](const Dot& dot) { needed = needed || !theirs.covers(dot); });
+  const auto lacks = [whole = session.whole, vector = session.request.vector,
+                      ahead = session.request.ahead](Bucket at, const auto& writes) {
+    return whole[at] || !BucketContext{vector, find_ahead(ahead, at)}.covers(writes);
+  };
+  const auto is_needed = [lacks](Bucket at, const Cell& cell) {
+    bool needed = false;
+    cell.each_dot([&](const Dot& dot) { needed = needed || lacks(at, dot); });
     return needed;
-  });
+  };
+  session.snapshot =
+      cells_.snapshot(is_needed, keys_.is_active() ? lacks : CellSnapshot::KeyFilter());
 }
 
 // A session that waits sends no keep-alive, so its requester soon tries another peer.
@@ -230,6 +236,11 @@ void SyncServer::serve(MemberId to, Session& session) {
     journal_.sync_bytes().ident += vectors_bytes(slice);
     for (const CellState& cell : slice.cells) {
       journal_.sync_bytes().payload += cell.key.size() + cell.value.size();
+      if (!cell.state) continue;
+      for (const auto& [element, one] : cell.state->cells) {
+        journal_.sync_bytes().payload +=
+            element.size() + (one.reg.value ? one.reg.value->size() : 0);
+      }
     }
     slice.packed = shared_bytes(pack_slice(slice));
     slice.cells.clear();
@@ -263,19 +274,18 @@ SyncSlice SyncServer::next_slice(Session& session, std::size_t slice_bytes) {
     const bool begun = std::exchange(session.in_bucket, true);
     const std::size_t cells_before = slice.cells.size();
     if (!begun) gather(session, bucket);
-    for (; !session.keys.empty() && bytes < slice_bytes; session.keys.pop_front()) {
-      std::optional<Cell> cell = session.snapshot->load(session.keys.front());
-      if (!cell) continue;
-      slice.cells.push_back({std::move(session.keys.front()), std::move(cell->value), cell->deletes,
-                             cell->tag.stamp, cell->tag.dot, std::move(cell->counter),
-                             std::move(cell->siblings)});
-      bytes += bytes_of(slice.cells.back());
-      SlicedTask::count_work(1 + slice.cells.back().value.size() / 1024);
+    while (!session.keys.empty() && bytes < slice_bytes) {
+      std::optional<CellState> item = read_item(session, slice_bytes - bytes);
+      if (!item) continue;
+      const std::size_t size = bytes_of(slice.cells.emplace_back(*std::move(item)));
+      bytes += size;
+      SlicedTask::count_work(1 + size / 1024);
     }
     const bool more = !session.keys.empty();
     if (more && !begun && cells_before > 0) {  // the next slice gathers the bucket again
       slice.cells.resize(cells_before);
       session.keys.clear();
+      session.source.restart();
       session.in_bucket = false;
       break;
     }
@@ -298,6 +308,22 @@ SyncSlice SyncServer::next_slice(Session& session, std::size_t slice_bytes) {
     slice.deleted = session.deleted;
   }
   return slice;
+}
+
+// Reads the first of session.keys, and removes it unless it continues.
+std::optional<CellState> SyncServer::read_item(Session& session, std::size_t bytes) {
+  std::string& key = session.keys.front();
+  std::optional<CellState> item;
+  if (keys_.holds(key)) {
+    item = session.source.read(*session.snapshot, session.request, key,
+                               session.whole[session.next_bucket], bytes);
+  } else if (std::optional<Cell> cell = session.snapshot->load(key)) {
+    item = {std::move(key),           std::move(cell->value), cell->deletes,
+            cell->tag.stamp,          cell->tag.dot,          std::move(cell->counter),
+            std::move(cell->siblings)};
+  }
+  if (!item || !item->continues) session.keys.pop_front();
+  return item;
 }
 
 // Fills session.keys with the keys of `bucket` that the requester may lack.

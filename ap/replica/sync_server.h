@@ -27,6 +27,7 @@
 #include <string>
 #include <vector>
 
+#include "ap/replica/key_source.h"
 #include "ap/replica/local_writer.h"
 #include "ap/replica/stability.h"
 #include "ap/replica/sync_stage.h"
@@ -38,13 +39,14 @@ namespace capstan::ap {
 class SyncServer {
  public:
   SyncServer(const ReplicaOptions& options, Rng& rng, Journal& journal, const CausalState& causal,
-             CellStore& cells, const ExposedWrites& exposed, const Stability& stability,
-             LocalWriter& writer, const SyncStage& stage)
+             CellStore& cells, const KeyStore& keys, const ExposedWrites& exposed,
+             const Stability& stability, LocalWriter& writer, const SyncStage& stage)
       : options_(options),
         rng_(rng),
         journal_(journal),
         causal_(causal),
         cells_(cells),
+        keys_(keys),
         exposed_(exposed),
         stability_(stability),
         writer_(writer),
@@ -69,6 +71,7 @@ class SyncServer {
     std::uint16_t next_bucket = 0;
     bool in_bucket = false;  // `keys` belong to next_bucket, which is partly sent
     std::deque<std::string> keys;
+    KeySource source;
     int credit = 0;
     TransferTimer timer;
     bool waits_for_publication = false;
@@ -99,6 +102,7 @@ class SyncServer {
   bool needs_whole(const SyncRequest& request, Bucket bucket) const;
   void take_snapshot(Session& session);
   SyncSlice next_slice(Session& session, std::size_t slice_bytes);
+  std::optional<CellState> read_item(Session& session, std::size_t bytes);
   void gather(Session& session, Bucket bucket);
 
   const ReplicaOptions& options_;
@@ -106,6 +110,7 @@ class SyncServer {
   Journal& journal_;
   const CausalState& causal_;
   CellStore& cells_;
+  const KeyStore& keys_;
   const ExposedWrites& exposed_;
   const Stability& stability_;
   LocalWriter& writer_;

@@ -52,7 +52,7 @@ void keep_latest_copies(std::vector<CellState>& cells) {
   std::set<std::string> seen;
   std::vector<CellState> kept;
   for (CellState& cell : cells | std::views::reverse) {
-    if (seen.insert(cell.key).second) kept.push_back(std::move(cell));
+    if (cell.state || seen.insert(cell.key).second) kept.push_back(std::move(cell));
   }
   std::ranges::reverse(kept);
   cells = std::move(kept);

@@ -28,14 +28,84 @@ void TimestampRepair::check_exposed(MemberId from, const Beat& beat) {
 
 void TimestampRepair::rewrite_exposed(const Beat& beat) {
   const std::vector<std::string> keys = exposed_.older_than_horizon(beat, cells_);
-  if (keys.empty()) return;
-  writer_.cancel_pushes();  // the batches hold the original writes
+  if (!keys.empty()) writer_.cancel_pushes();  // the batches hold the original writes
+  std::size_t count = keys.size();
+  if (keys_.is_active() && exposed_.may_precede(beat.forgotten)) {
+    const auto stamp_for = [&](const LwwTag& tag) -> std::optional<Stamp> {
+      if (tag.stamp > beat.forgotten || beat.vector.covers(tag.dot)) return std::nullopt;
+      return Stamp();
+    };
+    const std::size_t registers = restamp_keys(VersionVector(exposed_.dots()), stamp_for);
+    if (registers > 0) writer_.cancel_pushes();
+    count += registers;
+  }
+  if (count == 0) return;
   for (const std::string& key : keys) restamp(key, *cells_.load(key), std::nullopt);
-  journal_.report({false, "clock_behind",
-                   "this node restarted with missing data and its clock behind: " +
-                       std::to_string(keys.size()) +
-                       " of its writes were older than garbage-collected tombstones and were "
-                       "rewritten with new timestamps"});
+  journal_.report(
+      {false, "clock_behind",
+       "this node restarted with missing data and its clock behind: " + std::to_string(count) +
+           " of its writes were older than garbage-collected tombstones and were "
+           "rewritten with new timestamps"});
+}
+
+// The index has only the last write of each actor to a key, which can be later than `writes`.
+std::set<std::string> TimestampRepair::keys_with(const VersionVector& writes) const {
+  std::vector<std::string> names;
+  for (const auto& [actor, last] : writes.entries()) {
+    cells_.index().of(actor, causal_.vector().of(actor), names);
+  }
+  std::erase_if(names, [this](const std::string& name) { return !keys_.holds(name); });
+  return {names.begin(), names.end()};
+}
+
+// A hidden register still wins by its timestamp, so it becomes a tombstone with the new one.
+std::size_t TimestampRepair::restamp_keys(const VersionVector& writes, const StampFor& stamp_for) {
+  std::size_t count = 0;
+  for (const std::string& name : keys_with(writes)) {
+    editor_.expire(name, false);
+    std::vector<std::pair<std::string, KeyRegister>> registers;
+    {
+      const std::shared_ptr<const StoredKey> key = keys_.read(name);
+      const DotSpans visible = key->head().visible(), wanted(writes);
+      key->cells().scan(
+          {}, [&](const CellSummary& some) { return some.writes.intersects(wanted); },
+          [&](ByteView element, const KeyCell& cell) {
+            if (!wanted.contains(cell.reg.tag.dot)) return true;
+            KeyRegister& reg = registers.emplace_back(element, cell.reg).second;
+            if (!reg.is_shown(visible)) reg.value.reset();
+            return true;
+          });
+    }
+    for (auto& [element, reg] : registers) {
+      const std::optional<Stamp> stamp = stamp_for(reg.tag);
+      if (!stamp) continue;
+      editor_.restamp(name, element, std::move(reg.value),
+                      *stamp == Stamp() ? std::nullopt : stamp);
+      writer_.close_batch_if_large();
+      ++count;
+    }
+  }
+  return count;
+}
+
+Micros TimestampRepair::shortfall_of(const Dot& write) const {
+  const ClockReading& time = causal_.time();
+  const ProvisionalWrites::Time& then = provisional_.time_of(write.sequence);
+  return time.latest - (time.monotonic - then.monotonic) - then.latest;
+}
+
+// The short deadline may have passed by now, so it is replaced before any expiry is written.
+void TimestampRepair::correct_key_deadlines(Micros tolerance) {
+  for (const std::string& name : keys_with(provisional_.dots())) {
+    const std::vector<KeyTtl> ttls = keys_.read(name)->head().ttls();
+    for (const KeyTtl& ttl : ttls) {
+      if (ttl.dot.actor != causal_.actor() || ttl.is_unverified_expiry() ||
+          ttl.deadline == KeyTtl::kNoDeadline || shortfall_of(ttl.dot) <= tolerance) {
+        continue;
+      }
+      editor_.postpone(name, ttl.deadline + shortfall_of(ttl.dot) / kMillisecond, ttl.lease);
+    }
+  }
 }
 
 void TimestampRepair::repeat_renewals(const VersionVector& seen) {
@@ -97,12 +167,10 @@ bool TimestampRepair::needs_correction(Micros tolerance) const {
 
 // A TTL that counted from a slow clock would end early on every replica.
 void TimestampRepair::correct_deadline(const std::string& row, Micros tolerance) {
-  const ClockReading& time = causal_.time();
   const Cell cell = cells_.load(row).value_or(Cell());
   for (const Sibling& one : cell.siblings.all()) {
     if (!one.value || one.dot.actor != causal_.actor()) continue;
-    const ProvisionalWrites::Time then = provisional_.time_of(one.dot.sequence);
-    const Micros short_by = time.latest - (time.monotonic - then.monotonic) - then.latest;
+    const Micros short_by = shortfall_of(one.dot);
     Moment expiry = decode_moment(*one.value);
     expiry.ms += short_by / kMillisecond;
     if (short_by > tolerance && expiry.ms < kNever) writer_.assign(row, encode_moment(expiry));
@@ -122,9 +190,11 @@ void TimestampRepair::correct_provisional(Beat peer, Micros tolerance, bool conc
     if (peer.vector.of(actor)) earlier_starts = false;
     cells_.index().of(actor, last, keys);
   }
+  const VersionVector provisional = provisional_.dots();
   for (const std::string& key : keys) {
     if (is_expiry(key)) correct_deadline(key, tolerance);
   }
+  correct_key_deadlines(tolerance);
 
   const Stamp floor = earlier_starts ? provisional_.floor() : provisional_.inherited();
   const Micros slack = tolerance + provisional_.resolution();
@@ -153,6 +223,11 @@ void TimestampRepair::correct_provisional(Beat peer, Micros tolerance, bool conc
     writer_.close_batch_if_large();
     ++count;
   }
+  count += restamp_keys(provisional, [&](const LwwTag& tag) -> std::optional<Stamp> {
+    const Stamp stamp = corrected(tag);
+    clock.observe(stamp);
+    return stamp == tag.stamp ? std::nullopt : std::optional(stamp);
+  });
   clock.draw(time.now);
   causal_.clock() = clock;
   journal_.report({false, "timestamps_corrected",

@@ -11,9 +11,13 @@
 // (crdt/expiry_context.h), so the node sets their expiry times again under its current actor.
 #pragma once
 
+#include <functional>
+#include <set>
+
 #include <optional>
 #include <string>
 
+#include "ap/replica/key_editor.h"
 #include "ap/replica/local_writer.h"
 
 namespace capstan::ap {
@@ -22,14 +26,16 @@ class TimestampRepair {
  public:
   TimestampRepair(Journal& journal, const PeerTable& peers, CausalState& causal,
                   const CellStore& cells, ProvisionalWrites& provisional, ExposedWrites& exposed,
-                  LocalWriter& writer)
+                  LocalWriter& writer, const KeyStore& keys, KeyEditor& editor)
       : journal_(journal),
         peers_(peers),
         causal_(causal),
         cells_(cells),
         provisional_(provisional),
         exposed_(exposed),
-        writer_(writer) {}
+        writer_(writer),
+        keys_(keys),
+        editor_(editor) {}
 
   // Checks the exposed writes against the tombstone GC horizon in a peer's heartbeat.
   void check_exposed(MemberId from, const Beat& beat);
@@ -45,6 +51,13 @@ class TimestampRepair {
  private:
   void rewrite_exposed(const Beat& beat);
   void restamp(const std::string& key, const Cell& cell, std::optional<Stamp> stamp);
+  // Rewrites the registers among `writes` for which `stamp_for` has a new timestamp. A null one
+  // stands for the next of the HLC. Returns their number.
+  using StampFor = std::function<std::optional<Stamp>(const LwwTag&)>;
+  std::size_t restamp_keys(const VersionVector& writes, const StampFor& stamp_for);
+  std::set<std::string> keys_with(const VersionVector& writes) const;
+  Micros shortfall_of(const Dot& write) const;
+  void correct_key_deadlines(Micros tolerance);
   void repeat_renewal(const std::string& row, const Actor& actor, Sequence shared);
   void correct_deadline(const std::string& row, Micros tolerance);
 
@@ -55,6 +68,8 @@ class TimestampRepair {
   ProvisionalWrites& provisional_;
   ExposedWrites& exposed_;
   LocalWriter& writer_;
+  const KeyStore& keys_;
+  KeyEditor& editor_;
   VersionVector repeated_;  // the actors whose expiry times have been set again
 };
 

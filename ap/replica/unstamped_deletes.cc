@@ -2,6 +2,8 @@
 
 #include <algorithm>
 
+#include "ap/key/row_place.h"
+#include "ap/replica/key_store.h"
 #include "ap/wire/mutants.h"
 #include "core/api/key_range.h"
 #include "core/util/check.h"
@@ -40,7 +42,11 @@ void note_restarted_counter(Books& books, const std::string& row, const Cell& ol
       if (slot.actor.node == restarted.actor.node) last = std::max(last, slot.dot());
     }
   }
-  if (last) note_unstamped(books, expiry_name(row), last);
+  if (last) note_delete_before_restart(books, row, last);
+}
+
+void note_delete_before_restart(Books& books, const std::string& row, const Dot& write) {
+  note_unstamped(books, expiry_name(row), write);
 }
 
 Dot delete_before_restart(const RowScan& scan, const std::string& row) {
@@ -66,6 +72,27 @@ bool may_have_missed_removal(const std::string& row, const Table& table, const B
     return found;
   };
   return is_missed(markers->removal) || is_missed(markers->clears);
+}
+
+bool may_have_missed_removal(const std::string& row, const KeyStore& keys, const Books& books,
+                             const VersionVector& seen) {
+  const std::optional<data::Markers> markers = data::markers_of(row);
+  if (!markers) return false;
+  if (may_have_missed_removal(row, keys.table(), books, seen)) return true;
+  const auto has_unseen_end = [&](const std::string& prefix) {
+    const RowPlace place = place_of(prefix);
+    bool found = false;
+    const auto has_tombstones = [](const CellSummary& some) { return !some.tombstones.empty(); };
+    keys.read(place.key)->cells().scan(
+        place.element, has_tombstones, [&](ByteView element, const KeyCell& cell) {
+          if (!element.starts_with(place.element)) return false;
+          found =
+              std::ranges::all_of(cell.slots, &KeySlot::is_removed) && !cell.is_covered_by(seen);
+          return !found;
+        });
+    return found;
+  };
+  return has_unseen_end(markers->removal) || has_unseen_end(markers->clears);
 }
 
 bool may_have_missed_removal(const std::string& row, const DeletedKeys& theirs) {

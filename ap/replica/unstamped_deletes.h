@@ -18,6 +18,8 @@ namespace capstan::ap {
 void note_collected_marker(Books& books, const std::string& row, const Dot& tombstone);
 void note_restarted_counter(Books& books, const std::string& row, const Cell& old, const Cell& now);
 
+void note_delete_before_restart(Books& books, const std::string& row, const Dot& write);
+
 // The last delete after which the counter has restarted. Null if none is remembered.
 Dot delete_before_restart(const RowScan& scan, const std::string& row);
 
@@ -25,6 +27,9 @@ Dot delete_before_restart(const RowScan& scan, const std::string& row);
 // marker has ended. An addition has no timestamp, so only the writer's causal context, `seen`, can
 // rule that out.
 bool may_have_missed_removal(const std::string& row, const Table& table, const Books& books,
+                             const VersionVector& seen);
+class KeyStore;
+bool may_have_missed_removal(const std::string& row, const KeyStore& keys, const Books& books,
                              const VersionVector& seen);
 // The same, by the list of a peer, which has no dots.
 bool may_have_missed_removal(const std::string& row, const DeletedKeys& theirs);

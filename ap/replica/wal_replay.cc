@@ -96,11 +96,14 @@ Incarnation WalReplay::start_after_gap(const RecoveredRecord& record,
 void WalReplay::replay(const LogRecord& record, bool after_gap) {
   if (record.kind != RecordKind::kSlice || after_gap) parts_.clear();
   switch (record.kind) {
+    case RecordKind::kAfterMerge:
+      return followers_.push_back(delta_of(record));
     case RecordKind::kLocal:
     case RecordKind::kBroughtBack:
       return replay_batch(record, after_gap);
     case RecordKind::kRemote:
-      return replay_delta(record, delta_of(record), after_gap);
+      replay_delta(record, delta_of(record), after_gap);
+      return replay_followers();
     case RecordKind::kSlice:
       if (!after_gap) replay_slice(record);
       return;
@@ -111,6 +114,7 @@ void WalReplay::replay(const LogRecord& record, bool after_gap) {
       if (record.dot.sequence.value == kBatchContinues) continuing_actor_ = record.dot.actor;
       return replay_provisional(record);
     case RecordKind::kSound:
+      followers_.clear();  // a new start logs this before its first merge
       exposed_.set_sound_actor(record.dot.actor);
       return replay_provisional(record);
     case RecordKind::kAllHeeded:
@@ -185,6 +189,20 @@ void WalReplay::replay_slice(const LogRecord& record) {
   parts_.emplace_back(*std::move(slice), record.slice);
   if (unfinished) return;
   for (const auto& [part, context] : std::exchange(parts_, {})) applier_.apply(part, context);
+  replay_followers();
+}
+
+// A crash can have cut off their merge. The next start may repeat it, and has then written its own.
+void WalReplay::replay_followers() {
+  std::vector<Delta> followers = std::exchange(followers_, {});
+  for (Delta& delta : followers) {
+    if (delta.origin != followers.back().origin || causal_.covers(delta) ||
+        !causal_.follows(delta) || !causal_.expand(delta) || !causal_.has_dependencies(delta)) {
+      continue;
+    }
+    exposed_.add({delta.updates.front().stamp, {delta.origin, delta.last}});
+    applier_.apply(delta);
+  }
 }
 
 }  // namespace capstan::ap

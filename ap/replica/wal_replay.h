@@ -55,6 +55,7 @@ class WalReplay {
   void replay_provisional(const LogRecord& record);
   void replay_batch(const LogRecord& record, bool after_gap);
   void replay_delta(const LogRecord& record, Delta delta, bool after_gap);
+  void replay_followers();
   void replay_slice(const LogRecord& record);
 
   Table& table_;  // for Space::kMeta only
@@ -67,8 +68,9 @@ class WalReplay {
   ConflictLog& conflicts_;
   std::vector<std::pair<SyncSlice, SliceContext>> parts_;  // of a split bucket
   std::vector<std::pair<LogRecord, Delta>> batch_parts_;
-  Actor continuing_actor_;   // its next batch is not the last part
-  Actor provisional_actor_;  // its writes are provisional at this point of the WAL
+  std::vector<Delta> followers_;  // of the next merge
+  Actor continuing_actor_;        // its next batch is not the last part
+  Actor provisional_actor_;       // its writes are provisional at this point of the WAL
 };
 
 }  // namespace capstan::ap

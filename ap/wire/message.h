@@ -1,5 +1,5 @@
-// What AP nodes say to each other. Values only; net/peer/codec_ap.h turns them into bytes, ap/wire/packed.h
-// lays out the big ones, and ap/wire/packed.cc describes the layout.
+// What AP nodes say to each other. Values only; net/peer/codec_ap.h turns them into bytes,
+// ap/wire/packed.h lays out the big ones, and ap/wire/packed.cc describes the layout.
 //
 //     writer ── Delta ──────────────────► every peer     each own batch once, in order
 //            ── Relayed ─► relay ── Relayed ─► its part  the same in a large group or a zone
@@ -34,6 +34,10 @@
 #include "crdt/siblings.h"
 #include "crdt/version_vector.h"
 
+namespace capstan {
+struct KeyState;  // crdt/key/key.h
+}
+
 namespace capstan::ap {
 
 // Top byte of xxh3(key): the grain at which causality is known (ap/replica/replica.h).
@@ -60,6 +64,8 @@ struct Update {
   bool beside = false;   // `value` is a sibling, not the register's; it replaces those seen
   bool ends = false;     // it takes away what has come to its end; for the books
   Dot lost_to = {};      // the increments that it resets had lost to this write
+  // A delta of the whole key (crdt/key/key.h). Only `key`, `stamp` and `ends` apply beside it.
+  std::shared_ptr<const KeyState> state = {};
   friend bool operator==(const Update&, const Update&) = default;
 };
 
@@ -105,9 +111,10 @@ struct Beat {
   Micros time = 0;  // wall clock of the sender, who had accepted nothing then that `vector` lacks
   Stamp forgotten;  // of the latest delete whose tombstone is gone at the sender
   Actor you;        // whom the receiver writes as, as far as the sender has heard
-  bool exposed = false;          // its life may have forgotten deletes that it once agreed to
-  bool keeps_back = false;       // it will write anew what only its damaged copy had (ap/replica/refill.h)
-  std::uint64_t group = 0;       // hash of who belongs, as the sender durably knows (ap/wire/group.h)
+  bool exposed = false;  // its life may have forgotten deletes that it once agreed to
+  bool keeps_back =
+      false;  // it will write anew what only its damaged copy had (ap/replica/refill.h)
+  std::uint64_t group = 0;  // hash of who belongs, as the sender durably knows (ap/wire/group.h)
   std::uint64_t past_lives = 0;  // name of those it durably knows (ap/replica/past_lives.h)
   bool names_more = false;       // and that name stands for the rest of `vector`
   std::uint32_t life = 0;        // the sender's own
@@ -158,6 +165,10 @@ struct SyncRequest {
   // equal ones need not travel.
   bool full = false;
   std::vector<Hash128> digests;
+  // The keys that must be sent whole, because the requester has dropped parts that a delta needs.
+  bool small_keys_whole = false;               // if they have a new TTL
+  bool all_keys_whole = false;                 // the list would be too long
+  std::vector<std::uint64_t> whole_keys = {};  // their XXH3-64, ascending
   friend bool operator==(const SyncRequest&, const SyncRequest&) = default;
 };
 
@@ -192,6 +203,9 @@ struct CellState {
   Dot dot;  // of the register; without a sequence: there is none
   Counter counter = {};
   Siblings siblings = {};
+  // Replaces the other parts, and `stamp` is its latest. A large key continues in the next items.
+  std::shared_ptr<const KeyState> state = {};
+  bool continues = false;
   friend bool operator==(const CellState&, const CellState&) = default;
 };
 
@@ -271,6 +285,7 @@ struct QuorumVote {
 struct LossId {
   Dot dot;
   bool has_deadline = false;
+  std::uint64_t element = 0;  // tells the elements of one command apart; see ConflictLog::id_of()
   friend bool operator==(const LossId&, const LossId&) = default;
 };
 struct ConflictPull {

@@ -28,17 +28,20 @@
 // bytes and values at most 1.5 MiB. Timestamps are below 2^62 and sequence numbers below 2^56. A
 // message that breaks these rules is dropped.
 //
-//   delta     = u8 format (2 or 3), first dot, vector dependencies, [format 3: u64 ID of a
-//               retired-actor list with more dependencies], ahead, list(update)
+//   delta     = u8 format (2 to 5), first dot, vector dependencies, [format 3 or 5: u64 ID of a
+//               retired-actor list with more dependencies], ahead, [format 4 or 5: key context],
+//               list(update)
 //   update    = u8 flags (1 delete, 2 counter, 4 register unchanged, 8 sibling, 16 expired,
 //               32 discards lost additions), time, b key, [unless flag 1 or 4: b value],
 //               [flag 2: counter], [flag 32: dot of the removal that won]
+//               or: u8 flags (64, 16 expired), time, b key, b key state (ap/wire/key_codec.cc)
 //   chunk     = u8 format 2, u64 session, u32 run, v number, v first bucket, v end bucket,
-//               u8 flags (1 unfinished, 2 last, 4 full, 8 compared, 16 deleted keys),
+//               u8 flags (1 unfinished, 2 last, 4 full, 8 compared, 16 deleted keys, 32 keys),
 //               b buckets sent whole,
 //               [flag 8: sorted list(u64 XXH3-64 of a divergent key)], vector, ahead,
 //               vector trimmed, [flag 2: horizon], [flag 16: deleted keys (deleted_keys.cc)],
-//               list(actor), list(item)
+//               list(actor), list(item), [flag 32: key context, list(b key, u8 continues,
+//               b key state)]
 //   item      = [v 2A + more, counter], [v 2(A + 1) + more, siblings], then register or only b key
 //   register  = v 2 * actor index + tombstone, s sequence minus that actor's previous one, time,
 //               b key, [unless tombstone: b value]
@@ -52,7 +55,7 @@
 // packed_bodies.cc declares the other messages. Kinds 17 and 18 need cluster version 3, and a
 // heartbeat's login flags need version 2. A no-change heartbeat holds the XXH3-64 of the last
 // heartbeat with its wall time zeroed. Kinds 19 and 20 and a heartbeat's conflict summary need
-// version 4. A heartbeat's zone needs version 5.
+// version 4. A heartbeat's zone and the states of keys need version 5.
 #include "ap/wire/packed.h"
 
 #include <algorithm>
@@ -60,6 +63,7 @@
 #include <utility>
 
 #include "ap/wire/field_buffer.h"
+#include "ap/wire/key_codec.h"
 #include "ap/wire/packed_parts.h"
 #include "core/util/check.h"
 #include "core/util/limits.h"
@@ -70,6 +74,49 @@ namespace {
 
 constexpr std::size_t kActorsMax = 65'536;  // each start that writes adds one
 constexpr std::uint8_t kNamingFormat = 3;   // of a delta that names past lives
+
+constexpr std::uint8_t kKeyFormats = 2;  // is added to the format of a delta with key states
+constexpr unsigned kKeyUpdate = 64, kSliceHasKeys = 32;
+
+std::shared_ptr<const KeyState> read_key_state(Reader& in, const KeyContext& context) {
+  KeyReader body(in.bytes(), context);
+  auto state = std::make_shared<const KeyState>(body.state());
+  SlicedTask::count_work(state->cells.size());
+  if (!body.done() || state->head.writers().empty()) in.reject();
+  return state;
+}
+
+void put_key_items(std::string& out, const std::vector<CellState>& cells, std::size_t count) {
+  KeyContext context;
+  std::string items, state;
+  for (const CellState& cell : cells) {
+    if (!cell.state) continue;
+    state.clear();
+    KeyWriter(state, context).state(*cell.state);
+    put_bytes(items, cell.key);
+    put_u8(items, cell.continues ? 1 : 0);
+    put_bytes(items, state);
+  }
+  context.write(out);
+  put_varint(out, count);
+  out.append(items);
+}
+
+void read_key_items(Reader& in, std::vector<CellState>& cells) {
+  const KeyContext context = KeyContext::read(in);
+  const std::uint64_t count = in.varint();
+  if (count == 0 || !in.plausible(count, 6)) in.reject();
+  for (std::uint64_t i = 0; i < count && in.ok(); ++i) {
+    SlicedTask::count_work();
+    CellState& cell = cells.emplace_back();
+    cell.key = read_key(in);
+    cell.continues = read_flag(in);
+    cell.state = read_key_state(in, context);
+    for (const auto& [element, one] : cell.state->cells) {
+      cell.stamp = std::max(cell.stamp, one.reg.tag.stamp);
+    }
+  }
+}
 
 // Milliseconds as a difference, the counter as it is: neighbours are written close in time.
 class StampCoder {
@@ -284,14 +331,34 @@ Siblings read_siblings(Reader& in) {
   return siblings;
 }
 
-void DeltaPacker::add(const Update& u, ByteView key, ByteView value) {
-  const unsigned flags = (u.deletes ? 1U : 0) | (u.counter.empty() ? 0 : 2U) | (u.counts ? 4U : 0) |
-                         (u.beside ? 8U : 0) | (u.ends ? 16U : 0) | (u.lost_to ? 32U : 0);
-  // The timestamp has the format of StampCoder.
-  const auto ms = static_cast<std::int64_t>(u.stamp.value >> 16);
-  const FieldBuffer head(flags, zigzag(ms - std::exchange(last_ms_, ms)), u.stamp.value & 0xffff,
+// The timestamp has the format of StampCoder.
+void DeltaPacker::add_head(unsigned flags, Stamp stamp, ByteView key) {
+  const auto ms = static_cast<std::int64_t>(stamp.value >> 16);
+  const FieldBuffer head(flags, zigzag(ms - std::exchange(last_ms_, ms)), stamp.value & 0xffff,
                          key.size());
   updates_.append(head.bytes()).append(key);
+}
+
+std::size_t DeltaPacker::add(ByteView key, const KeyState& state, Stamp stamp, bool ends) {
+  constexpr std::size_t kKeptBytesMax = std::size_t{64} << 10;
+  const std::size_t before = updates_.size();
+  add_head(kKeyUpdate | (ends ? 16U : 0), stamp, key);
+  KeyWriter(state_, context_).state(state);
+  put_bytes(updates_, state_);
+  state_.clear();
+  if (state_.capacity() > kKeptBytesMax) state_.shrink_to_fit();
+  ++count_;
+  return updates_.size() - before;
+}
+
+void DeltaPacker::add(const Update& u, ByteView key, ByteView value) {
+  if (u.state) {
+    add(key, *u.state, u.stamp, u.ends);
+    return;
+  }
+  const unsigned flags = (u.deletes ? 1U : 0) | (u.counter.empty() ? 0 : 2U) | (u.counts ? 4U : 0) |
+                         (u.beside ? 8U : 0) | (u.ends ? 16U : 0) | (u.lost_to ? 32U : 0);
+  add_head(flags, u.stamp, key);
   if (!u.deletes && !u.counts) put_bytes(updates_, value);
   if (!u.counter.empty()) put_counter(updates_, u.counter);
   if (u.lost_to) put_dot(updates_, u.lost_to);
@@ -303,11 +370,14 @@ std::string DeltaPacker::finish(const Delta& delta) {
   CAPSTAN_ASSERT(count_ == delta.last.value - delta.first.value + 1);
   std::string out;
   out.reserve(kHeadBytes);
-  put_u8(out, delta.past_lives == 0 ? kMessageFormat : kNamingFormat);
+  const bool has_keys = !context_.actors.empty();
+  const int format = delta.past_lives == 0 ? kMessageFormat : kNamingFormat;
+  put_u8(out, static_cast<std::uint8_t>(format + (has_keys ? kKeyFormats : 0)));
   put_dot(out, {delta.origin, delta.first});
   put_vector(out, delta.deps);
   if (delta.past_lives != 0) put_u64(out, delta.past_lives);
   put_ahead(out, delta.ahead);
+  if (has_keys) std::exchange(context_, {}).write(out);
   put_varint(out, std::exchange(count_, 0));
   out.append(updates_);
   last_ms_ = 0;
@@ -325,7 +395,9 @@ std::string pack_delta(const Delta& delta) {
 Result<Delta> unpack_delta(SharedBytes bytes) {
   Reader in(*bytes);
   Delta delta;
-  const std::uint8_t format = in.u8();
+  int format = in.u8();
+  const bool has_keys = format > kNamingFormat;
+  if (has_keys) format -= kKeyFormats;
   if (format != kMessageFormat && format != kNamingFormat) in.reject();
   const Dot first = read_dot(in);
   delta.origin = first.actor;
@@ -336,6 +408,7 @@ Result<Delta> unpack_delta(SharedBytes bytes) {
     if (delta.past_lives == 0) in.reject();
   }
   delta.ahead = read_ahead(in);
+  const KeyContext context = has_keys ? KeyContext::read(in) : KeyContext();
   const std::uint64_t count = in.varint();
   if (count == 0 || !in.plausible(count, 5)) in.reject();
   StampCoder stamps;
@@ -348,6 +421,14 @@ Result<Delta> unpack_delta(SharedBytes bytes) {
     std::uint8_t flags = in.u8();
     u.ends = (flags & 16) != 0;
     flags = static_cast<std::uint8_t>(flags & ~16);
+    if (flags == kKeyUpdate) {
+      u.stamp = stamps.read(in);
+      u.key = read_key(in);
+      u.state = read_key_state(in, context);
+      if (u.state->is_whole || u.state->head.writer(delta.origin).last < u.sequence) in.reject();
+      delta.updates.push_back(std::move(u));
+      continue;
+    }
     u.deletes = (flags & 1) != 0;
     u.counts = (flags & 4) != 0;
     u.beside = (flags & 8) != 0;
@@ -370,8 +451,9 @@ Result<Delta> unpack_delta(SharedBytes bytes) {
 
 std::string pack_slice(const SyncSlice& slice) {
   std::map<Actor, std::uint64_t> actors;
-  std::size_t bytes = 256;
+  std::size_t bytes = 256, keys = 0;
   for (const CellState& c : slice.cells) {
+    keys += c.state ? 1 : 0;
     if (c.dot) actors.emplace(c.dot.actor, 0);
     bytes += c.key.size() + c.value.size() + 16;
   }
@@ -385,7 +467,7 @@ std::string pack_slice(const SyncSlice& slice) {
   put_varint(out, slice.end_bucket);
   put_u8(out, static_cast<std::uint8_t>((slice.unfinished ? 1 : 0) | (slice.last ? 2 : 0) |
                                         (slice.full ? 4 : 0) | (slice.compared ? 8 : 0) |
-                                        (slice.deleted ? 16 : 0)));
+                                        (slice.deleted ? 16 : 0) | (keys > 0 ? kSliceHasKeys : 0)));
   put_bytes(out, std::string(slice.whole_buckets.begin(), slice.whole_buckets.end()));
   if (slice.compared) {
     put_varint(out, slice.differing.size());
@@ -402,10 +484,11 @@ std::string pack_slice(const SyncSlice& slice) {
     put_actor(out, actor);
     index = number++;
   }
-  put_varint(out, slice.cells.size());
+  put_varint(out, slice.cells.size() - keys);
   StampCoder stamps;
   std::vector<std::uint64_t> last(actors.size(), 0);
   for (const CellState& c : slice.cells) {
+    if (c.state) continue;
     // A number beyond the actors: another part than the register, and whether more follows.
     const bool has_siblings = !c.siblings.empty();
     if (!c.counter.empty()) {
@@ -428,6 +511,7 @@ std::string pack_slice(const SyncSlice& slice) {
     put_bytes(out, c.key);
     if (!c.deletes) put_bytes(out, c.value);
   }
+  if (keys > 0) put_key_items(out, slice.cells, keys);
   return out;
 }
 
@@ -446,7 +530,7 @@ Result<SyncSlice> unpack_slice(SharedBytes bytes) {
   slice.first_bucket = static_cast<std::uint16_t>(first);
   slice.end_bucket = static_cast<std::uint16_t>(end);
   const std::uint8_t flags = in.u8();
-  if (flags > 31) in.reject();
+  if (flags > 63) in.reject();
   slice.unfinished = (flags & 1) != 0;
   slice.last = (flags & 2) != 0;
   slice.full = (flags & 4) != 0;
@@ -513,6 +597,7 @@ Result<SyncSlice> unpack_slice(SharedBytes bytes) {
     c.value = read_value(in, c.deletes);
     slice.cells.push_back(std::move(c));
   }
+  if ((flags & kSliceHasKeys) != 0) read_key_items(in, slice.cells);
   slice.packed = std::move(bytes);
   return finished(in, std::move(slice), "malformed AP sync chunk");
 }

@@ -1,6 +1,6 @@
-// The bytes of AP messages, in core/coding's varints; net/peer/codec_ap.h wraps them for the wire and
-// the engine appends the big two to the log, so a delta is packed once for the disk and every peer.
-// Layout: packed.cc and packed_bodies.cc.
+// The bytes of AP messages, in core/coding's varints; net/peer/codec_ap.h wraps them for the wire
+// and the engine appends the big two to the log, so a delta is packed once for the disk and every
+// peer. Layout: packed.cc and packed_bodies.cc.
 //
 // A cell of a slice costs its key and value and about 9 bytes: actors stand once a message and are
 // named by index, sequences and milliseconds are differences to the cell before, of the same actor.
@@ -11,6 +11,7 @@
 
 #include <string>
 
+#include "ap/wire/key_context.h"
 #include "ap/wire/message.h"
 #include "core/util/coding.h"
 #include "core/util/result.h"
@@ -75,11 +76,16 @@ class DeltaPacker {
  public:
   // `key` and `value` replace those of the update.
   void add(const Update& update, ByteView key, ByteView value);
+  // For the delta of a key. Returns its size.
+  std::size_t add(ByteView key, const KeyState& state, Stamp stamp, bool ends);
   // Ignores `delta.updates`. Requires one add() for each of its dots, and starts the next delta.
   std::string finish(const Delta& delta);
 
  private:
-  std::string updates_;
+  void add_head(unsigned flags, Stamp stamp, ByteView key);
+
+  std::string updates_, state_;
+  KeyContext context_;  // of all states
   std::uint64_t count_ = 0;
   std::int64_t last_ms_ = 0;
 };

@@ -68,7 +68,10 @@ void fields(auto io, Like<SyncRequest> auto& r) {
   io.u64(r.session);
   io.custom(r.vector, put_vector, read_vector);
   io.custom(r.ahead, put_ahead, read_ahead);
-  io.flags(r.full);
+  bool lists_keys = !r.whole_keys.empty();
+  io.flags(r.full, r.small_keys_whole, r.all_keys_whole, lists_keys);
+  if (lists_keys) io.list(r.whole_keys, [](auto stream, auto& hash) { stream.u64(hash); });
+  io.require(std::ranges::is_sorted(r.whole_keys) && lists_keys == !r.whole_keys.empty());
   if (!r.full) return;
   if constexpr (decltype(io)::kReads) r.digests.resize(kBuckets);
   CAPSTAN_ASSERT(r.digests.size() == kBuckets);
@@ -145,7 +148,10 @@ void fields(auto io, Like<ConflictPull> auto& m) {
 
 constexpr auto kAsLossId = [](auto io, auto& id) {
   write_id_fields(io, id.dot);
-  io.flags(id.has_deadline);
+  bool has_element = id.element != 0;
+  io.flags(id.has_deadline, has_element);
+  if (has_element) io.u64(id.element);
+  io.require(has_element == (id.element != 0));
 };
 
 void fields(auto io, Like<ConflictPage> auto& m) {

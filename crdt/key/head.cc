@@ -24,6 +24,19 @@ const KeyTtl* KeyHead::find(const Dot& ttl) const {
   return at == ttls_.end() ? nullptr : &*at;
 }
 
+// Without a TTL or an expiry, only a delete moves an edge, and to the last write of each actor.
+bool KeyHead::may_need_parts(const Dot& write) const {
+  return !ttls_.empty() || std::ranges::any_of(writers_, [&](const Writer& one) {
+    return one.expired || (one.actor != write.actor && one.cleared == one.last);
+  });
+}
+
+bool KeyHead::is_settled(KeyClock clock) const {
+  return std::ranges::all_of(ttls_, [&](const KeyTtl& ttl) {
+    return ttl.deadline > clock.now && !ttl.is_unverified_expiry();
+  });
+}
+
 void KeyHead::insert(KeyTtl ttl) {
   CAPSTAN_ASSERT(find(ttl.dot) == nullptr);
   const auto at = std::ranges::lower_bound(ttls_, ttl.dot, {}, &KeyTtl::dot);
@@ -110,7 +123,16 @@ void KeyHead::record(const Dot& dot) {
   own.last = dot.sequence;
 }
 
+void KeyHead::include(const DotSpan& writes) {
+  Writer& one = listed(writes.actor);
+  one.last = std::max(one.last, writes.last);
+}
+
 void KeyHead::record_increment(const Dot& dot) { listed(dot.actor).counted = dot.sequence; }
+
+void KeyHead::record_delete(const Dot& dot) { listed(dot.actor).deleted = dot.sequence; }
+
+void KeyHead::record_repair(const Dot& dot) { listed(dot.actor).repaired = dot.sequence; }
 
 void KeyHead::clear(const VersionVector& writes) {
   raise(&Writer::cleared, writes);
@@ -166,7 +188,8 @@ void KeyHead::join(const KeyHead& other, const VersionVector& we_saw,
                    const VersionVector& they_saw) {
   for (const Writer& theirs : other.writers_) {
     Writer& ours = listed(theirs.actor);
-    for (const auto at : {&Writer::last, &Writer::expired, &Writer::cleared, &Writer::counted}) {
+    for (const auto at : {&Writer::last, &Writer::expired, &Writer::cleared, &Writer::counted,
+                          &Writer::deleted, &Writer::repaired}) {
       ours.*at = std::max(ours.*at, theirs.*at);
     }
   }

@@ -60,7 +60,9 @@ class KeyHead {
   struct Writer {
     Actor actor;
     Sequence last = {}, expired = {}, cleared = {};
-    Sequence counted = {};  // its last increment that has replaced a total of an element
+    Sequence counted = {};   // its last increment that has replaced a total of an element
+    Sequence deleted = {};   // its last delete of elements or increments, for reports
+    Sequence repaired = {};  // its last write that has changed a cell without leaving its dot there
 
     friend bool operator==(const Writer&, const Writer&) = default;
   };
@@ -78,6 +80,11 @@ class KeyHead {
   bool is_cleared(const Dot& dot) const { return dot.sequence <= writer(dot.actor).cleared; }
   const KeyTtl* find(const Dot& ttl) const;
 
+  // False if a replica with all other writes of this head can join it, whatever it has dropped.
+  bool may_need_parts(const Dot& write) const;
+  // Whether the clock leaves the head as it is, whichever TTL decides.
+  bool is_settled(KeyClock clock) const;
+
   DotSpans visible() const { return spans(false); }
   // Also the writes that only an unverified expiry hides. A replica must keep their values.
   DotSpans retained() const { return spans(true); }
@@ -91,7 +98,11 @@ class KeyHead {
 
   // Every change starts or ends with record(), under a new dot.
   void record(const Dot& dot);
+  // Lists writes that have no command here, because a corrupted disk has lost it.
+  void include(const DotSpan& writes);
   void record_increment(const Dot& dot);
+  void record_delete(const Dot& dot);
+  void record_repair(const Dot& dot);
   void clear(const VersionVector& writes);
   // Removes the TTLs, and keeps the unverified expiries.
   void remove_ttls();

@@ -98,35 +98,103 @@ void add_to_delta(KeyState& delta, std::string_view element, const KeyCell& cell
       {{reg.tag, reg.origin, reg.deletes, has_value ? std::nullopt : reg.value}, cell.slots});
 }
 
-bool accept_all(const CellSummary& /*summary*/) { return true; }
+std::vector<Dot> edges_of(const KeyHead& head, const KeyUpkeep& upkeep) {
+  std::vector<Dot> all = head.edges();
+  all.insert(all.end(), upkeep.reserved.begin(), upkeep.reserved.end());
+  if (upkeep.snapshot && !key_mutants::snapshot_totals_dropped) {
+    for (const auto& [actor, last] : upkeep.snapshot->hidden.entries())
+      all.push_back({actor, last});
+  }
+  return all;
+}
+
+// The answer comes from the heads alone, so it takes no scan of a large key. An expiry of the other
+// side ends where that side does. nullopt: the state is refused.
+std::optional<std::vector<Dot>> edges_for(const KeyHead& head, const KeyUpkeep& upkeep,
+                                          const KeyArrival& arrival, std::int64_t until) {
+  const KeyHead& theirs = arrival.state.head;
+  KeyHead merged = head;
+  merged.join(theirs, arrival.we_saw, arrival.they_saw);
+  std::vector<Dot> needed = merged.edges();
+  if (std::ranges::any_of(theirs.ttls(),
+                          [&](const KeyTtl& ttl) { return ttl.deadline <= until; })) {
+    for (const KeyHead::Writer& one : theirs.writers()) {
+      needed.push_back({one.actor, std::max(one.last, merged.writer(one.actor).cleared)});
+    }
+  }
+  if (arrival.state.is_whole) return needed;
+  if (!upkeep.freed.empty() && !key_mutants::freed_value_not_fetched &&
+      merged.retained().without(head.retained()).intersects(DotSpans(upkeep.freed))) {
+    return std::nullopt;
+  }
+  const std::vector<Dot> known = edges_of(head, upkeep);
+  const bool lacks_total = std::ranges::any_of(needed, [&](const Dot& edge) {
+    return edge.sequence < head.writer(edge.actor).counted &&
+           std::ranges::find(known, edge) == known.end() && !key_mutants::total_not_fetched;
+  });
+  return lacks_total ? std::nullopt : std::optional(std::move(needed));
+}
 
 }  // namespace
 
-KeyState whole_key(const KeyHead& head, const KeyCells& cells) {
-  KeyState state{head, {}, true};
-  cells.scan({}, accept_all, [&](std::string_view element, const KeyCell& cell) {
-    state.cells.set(element, cell);
-    return true;
-  });
-  return state;
+bool accepts_state(const KeyHead& head, const KeyUpkeep& upkeep, const KeyArrival& arrival,
+                   KeyClock clock) {
+  const bool has_dropped_parts =
+      !upkeep.freed.empty() || std::ranges::any_of(head.writers(), [](const auto& one) {
+        return static_cast<bool>(one.counted);
+      });
+  return !has_dropped_parts || edges_for(head, upkeep, arrival, clock.now);
 }
 
 // Every delta has the key's own cell, which decides between the TTLs and has its exact totals.
-KeyState key_delta(const KeyHead& head, const KeyCells& cells, const VersionVector& vector) {
-  KeyState delta{head, {}, false};
-  add_to_delta(delta, kOwnCell, cells.get(kOwnCell), vector);
-  const DotSpans known(vector);
+KeyState KeyCursor::read(const KeyHead& head, const KeyCells& cells, const VersionVector& vector,
+                         std::size_t bytes) {
+  constexpr std::size_t kCellBytes = 16;
+  is_whole = is_whole || std::ranges::any_of(head.writers(), [&](const KeyHead::Writer& one) {
+               return !vector.covers({one.actor, one.repaired}) && !key_mutants::repair_unsent;
+             });
+  const VersionVector none;
+  const VersionVector& known = is_whole ? none : vector;
+  KeyState part{head, {}, is_whole};
+  if (!next) add_to_delta(part, kOwnCell, cells.get(kOwnCell), known);
+  const std::string first = std::exchange(next, std::nullopt).value_or("");
+  std::size_t taken = 0;
   cells.scan(
-      {}, [&](const CellSummary& some) { return !known.contains(some.writes); },
+      first, [spans = DotSpans(known)](const auto& some) { return !spans.contains(some.writes); },
       [&](std::string_view element, const KeyCell& cell) {
-        if (!cell.is_covered_by(vector)) add_to_delta(delta, element, cell, vector);
+        if (element == kOwnCell || cell.is_covered_by(known)) return true;
+        if (taken > 0 && taken >= bytes) {
+          next = element;
+          return false;
+        }
+        add_to_delta(part, element, cell, known);
+        taken += element.size() + kCellBytes * (1 + cell.slots.size());
+        if (cell.reg.value) taken += cell.reg.value->size();
         return true;
       });
+  return part;
+}
+
+KeyState whole_key(const KeyHead& head, const KeyCells& cells) {
+  return KeyCursor{true}.read(head, cells, {}, std::numeric_limits<std::size_t>::max());
+}
+
+KeyState key_delta(const KeyHead& head, const KeyCells& cells, const VersionVector& vector) {
+  return KeyCursor{false}.read(head, cells, vector, std::numeric_limits<std::size_t>::max());
+}
+
+KeyState key_delta(const KeyHead& head, const KeyCells& cells, const VersionVector& vector,
+                   std::span<const std::string> elements) {
+  KeyState delta{head, {}, false};
+  add_to_delta(delta, kOwnCell, cells.get(kOwnCell), vector);
+  for (const std::string& element : elements) {
+    if (element != kOwnCell) add_to_delta(delta, element, cells.get(element), vector);
+  }
   return delta;
 }
 
 KeyView::KeyView(const KeyHead& head, const KeyCells& cells, KeyClock clock)
-    : KeyView(key_mutants::read_waits_for_expiry
+    : KeyView(head.is_settled(clock) || key_mutants::read_waits_for_expiry
                   ? head
                   : settled_head(verified_root(head, cells, clock), {}, clock),
               cells) {}
@@ -140,6 +208,7 @@ KeyView::KeyView(const KeyHead& head, const KeyCells& cells)
 }
 
 bool ReplicatedKey::settle(const Dot& dot, KeyClock clock) {
+  if (head_.is_settled(clock)) return false;
   KeyHead head = settled_head(verified_root(head_, cells_, clock), dot, clock);
   if (head == head_) return false;
   head_ = std::move(head);
@@ -147,30 +216,63 @@ bool ReplicatedKey::settle(const Dot& dot, KeyClock clock) {
   return true;
 }
 
-std::vector<Dot> ReplicatedKey::edges() const {
-  std::vector<Dot> all = head_.edges();
-  if (upkeep_.snapshot && !key_mutants::snapshot_totals_dropped) {
-    for (const auto& [actor, last] : upkeep_.snapshot->hidden.entries())
-      all.push_back({actor, last});
-  }
-  return all;
+// Every replica seeds the same key, in whatever order the rows arrive.
+void ReplicatedKey::seed(const LwwTag& tag, std::string_view element,
+                         std::optional<std::string> value) {
+  KeyCell cell;
+  if (value) cell.reg = {tag, element == kOwnCell ? tag.dot : Dot(), false, std::move(value)};
+  cells_.set(element, std::move(cell));
+  seed_deadline(tag.dot, head_.ttls().empty() ? KeyTtl::kNoDeadline : head_.ttls()[0].deadline);
 }
 
-// The answer comes from the heads alone, so it takes no scan of a large key.
-bool ReplicatedKey::lacks_parts_for(const KeyHead& merged) const {
-  const DotSpans restored = merged.retained().without(head_.retained());
-  if (restored.intersects(DotSpans(upkeep_.freed)) && !key_mutants::freed_value_not_fetched) {
-    return true;
-  }
-  const std::vector<Dot> known = edges();
-  return std::ranges::any_of(merged.edges(), [&](const Dot& edge) {
-    return edge.sequence < head_.writer(edge.actor).counted &&
-           std::ranges::find(known, edge) == known.end() && !key_mutants::total_not_fetched;
-  });
+void ReplicatedKey::seed_deadline(const Dot& dot, std::int64_t deadline) {
+  CAPSTAN_ASSERT(dot.sequence == Sequence{1});
+  head_ = {};
+  if (deadline == KeyTtl::kNoDeadline && cells_.summary().writes.empty()) return;
+  head_.record(dot);
+  if (deadline != KeyTtl::kNoDeadline) head_.renew({dot, deadline, 0, dot});
 }
 
-std::optional<ReplicatedKey::Receipt> ReplicatedKey::receive(const Arrival& arrival, const Dot& dot,
-                                                             KeyClock clock) {
+void ReplicatedKey::finalize() { head_.clear(head_.hidden_prefix()); }
+
+std::vector<Dot> ReplicatedKey::edges() const { return edges_of(head_, upkeep_); }
+
+// A whole key brings the totals that its sender had. Later increments can still drop ours.
+bool ReplicatedKey::reserve(const Arrival& arrival) {
+  const std::optional<std::vector<Dot>> needed =
+      edges_for(head_, upkeep_, arrival, KeyTtl::kNoDeadline - 1);
+  if (!needed) return false;
+  if (key_mutants::staged_totals_dropped) return true;
+  for (const Dot& edge : *needed) {
+    const bool is_new = std::ranges::count(upkeep_.reserved, edge) == 0;
+    const bool is_permanent = edge.sequence == head_.writer(edge.actor).cleared;
+    if (edge && !is_permanent && is_new) upkeep_.reserved.push_back(edge);
+  }
+  return true;
+}
+
+void ReplicatedKey::take_head(KeyHead head) {
+  head_ = std::move(head);
+  if (upkeep_.snapshot && !key_mutants::restored_write_collected) {
+    upkeep_.snapshot->hidden.meet(head_.hidden_prefix());
+  }
+}
+
+std::vector<KeyLoss> ReplicatedKey::join(const Arrival& arrival) {
+  const KeyHead ours = head_;
+  KeyHead joined = head_;
+  joined.join(arrival.state.head, arrival.we_saw, arrival.they_saw);
+  take_head(std::move(joined));
+  KeyLosses losses({ours, arrival.we_saw}, {arrival.state.head, arrival.they_saw}, head_);
+  join_cells(arrival, losses);
+  return std::move(losses).take();
+}
+
+ReplicatedKey::Receipt ReplicatedKey::merge(const Arrival& arrival, const Dot& dot,
+                                            KeyClock clock) {
+  if (head_.is_settled(clock) && arrival.state.head.is_settled(clock)) {
+    return {false, join(arrival)};
+  }
   const KeyRoot ours = verified_root(head_, cells_, clock);
   const KeyRoot theirs = verified_root(arrival.state.head, arrival.state.cells, clock);
   KeyCell own = cells_.get(kOwnCell);
@@ -179,18 +281,13 @@ std::optional<ReplicatedKey::Receipt> ReplicatedKey::receive(const Arrival& arri
   joined.join(arrival.state.head, arrival.we_saw, arrival.they_saw);
   KeyRoot merged{joined, own.reg};
   expire_sides(merged, ours, theirs, dot, clock);
-  if (!arrival.state.is_whole && lacks_parts_for(merged.head)) return std::nullopt;
-
   const bool wrote = merged.head != joined;
-  head_ = std::move(merged.head);
-  if (wrote) head_.record(dot);
-  if (upkeep_.snapshot && !key_mutants::restored_write_collected) {
-    upkeep_.snapshot->hidden.meet(head_.hidden_prefix());
-  }
+  if (wrote) merged.head.record(dot);
+  take_head(std::move(merged.head));
   KeyLosses losses({settled_head(ours, dot, clock), arrival.we_saw},
                    {settled_head(theirs, dot, clock), arrival.they_saw}, head_);
   join_cells(arrival, losses);
-  return Receipt{wrote, std::move(losses).take()};
+  return {wrote, std::move(losses).take()};
 }
 
 void ReplicatedKey::join_cells(const Arrival& arrival, KeyLosses& losses) {
@@ -220,6 +317,7 @@ void ReplicatedKey::join_cells(const Arrival& arrival, KeyLosses& losses) {
 }
 
 void ReplicatedKey::free_values(Sweep& sweep) {
+  upkeep_.reserved.clear();
   const DotSpans kept = key_mutants::unverified_expiry_frees ? head_.visible() : head_.retained();
   const auto has_hidden = [&](const CellSummary& some) { return !kept.contains(some.live); };
   sweep_cells(cells_, sweep, has_hidden, [&](KeyCell& cell) {
@@ -251,6 +349,7 @@ bool ReplicatedKey::collect(const VersionVector& stable, const Dot& dot, Sweep& 
   if (is_stable) snapshot.reset();
   const DotSpans stored = cells_.summary().writes;
   head_.forget(deleted, stored);
+  expired.meet(head_.seen());
 
   bool writes = !head_.cleared().covers(expired) && !stored.empty();
   if (stable.covers(head_.seen()) && head_.visible() == head_.retained() &&
@@ -259,7 +358,7 @@ bool ReplicatedKey::collect(const VersionVector& stable, const Dot& dot, Sweep& 
     writes = !stored.empty() || !head_.ttls().empty();
     if (!writes) head_ = {}, upkeep_ = {};
   }
-  if (!writes) return false;
+  if (!writes || !dot) return writes;
   head_.clear(expired);
   head_.record(dot);
   return true;
@@ -280,8 +379,14 @@ KeyCommand::KeyCommand(ReplicatedKey key, const LwwTag& tag)
 // The delete of a string competes with concurrent writes by its timestamp, as a SET does.
 void KeyCommand::clear() {
   if (cells_.get(kOwnCell).reg.is_shown(head_.visible())) remove(kOwnCell);
-  head_.clear(before_);
+  delete_writes(before_);
   existed_ = false;
+}
+
+// A string has its tombstone or its successor to show who has deleted it.
+void KeyCommand::delete_writes(const VersionVector& writes) {
+  if (cells_.count(head_.visible()) > 0) head_.record_delete(tag_.dot);
+  head_.clear(writes);
 }
 
 // An edit of a string repeats the TTL, so that it keeps that TTL if it wins over a concurrent SET.
@@ -293,7 +398,7 @@ void KeyCommand::put(std::string_view element, std::string value) {
   if (old.is_shown(before.visible())) {
     origin = old.origin;
   } else if (old.is_shown(head_.retained()) && !key_mutants::overwritten_string_unlisted) {
-    loss_ = {KeyLoss::Cause::kExpiry, {}, old.tag.dot, {old.value}};
+    loss_ = {KeyLoss::Cause::kExpiry, {}, old.tag.dot, {old.value}, old.tag.stamp, old.origin};
   }
   write(kOwnCell, {tag_, origin, false, std::move(value)});
   if (before.deadline() != KeyTtl::kNoDeadline && !key_mutants::edit_omits_ttl) {
@@ -328,14 +433,29 @@ void KeyCommand::renew(std::int64_t deadline, std::int64_t lease) {
   head_.renew({tag_.dot, deadline, lease, head_.is_cleared(own.tag.dot) ? Dot() : own.origin});
 }
 
-KeyState KeyCommand::delta() const {
-  KeyState delta{head_, {}, false};
-  add_to_delta(delta, kOwnCell, cells_.get(kOwnCell), before_);
-  for (const std::string& element : elements_) {
-    if (element != kOwnCell) add_to_delta(delta, element, cells_.get(element), before_);
-  }
-  return delta;
+// A string keeps its origin, and so its TTL.
+void KeyCommand::restamp(std::string_view element, std::optional<std::string> value) {
+  KeyCell cell = cells_.get(element);
+  const bool is_edit = cell.reg.is_shown(head_.visible());
+  const Dot origin = is_edit ? cell.reg.origin : element == kOwnCell ? tag_.dot : Dot();
+  const bool deletes = !value;
+  cell.reg = {tag_, deletes ? Dot() : origin, deletes, std::move(value)};
+  elements_.emplace_back(element);
+  cells_.set(element, std::move(cell));
 }
+
+void KeyCommand::join_slot(std::string_view element, const KeySlot& slot) {
+  head_.include(span_of(slot.dot()));
+  KeyCell cell = cells_.get(element);
+  KeyCell other;
+  other.slots.push_back(slot);
+  cell.join(other, {}, {});
+  head_.record_repair(tag_.dot);
+  elements_.emplace_back(element);
+  cells_.set(element, std::move(cell));
+}
+
+KeyState KeyCommand::delta() const { return key_delta(head_, cells_, before_, elements_); }
 
 void KeyCommand::write(std::string_view element, KeyRegister reg) {
   const KeyCell& old = cells_.get(element);

@@ -25,6 +25,7 @@
 #include <cstdint>
 #include <limits>
 #include <optional>
+#include <span>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -50,6 +51,19 @@ KeyState whole_key(const KeyHead& head, const KeyCells& cells);
 // collected.
 KeyState key_delta(const KeyHead& head, const KeyCells& cells, const VersionVector& vector);
 
+// The same for a replica that lacks only changes of the head and of these elements.
+KeyState key_delta(const KeyHead& head, const KeyCells& cells, const VersionVector& vector,
+                   std::span<const std::string> elements);
+
+// Reads key_delta() or whole_key() in parts. The receiver joins their cells before it merges them.
+struct KeyCursor {
+  bool is_whole = false;
+  std::optional<std::string> next = {};  // set between two parts
+
+  KeyState read(const KeyHead& head, const KeyCells& cells, const VersionVector& vector,
+                std::size_t bytes);
+};
+
 // The part of a key that is not replicated.
 struct KeyUpkeep {
   // The newest writes of a busy key are never stable, so collect() waits for an earlier state.
@@ -62,9 +76,21 @@ struct KeyUpkeep {
 
   VersionVector freed;  // covers every register that has lost its value
   std::optional<Snapshot> snapshot;
+  std::vector<Dot> reserved = {};  // the edges of heads that have yet to be merged
 
   friend bool operator==(const KeyUpkeep&, const KeyUpkeep&) = default;
 };
+
+struct KeyArrival {
+  const KeyState& state;
+  const VersionVector& they_saw;
+  const VersionVector& we_saw;  // covers the vector that a delta was made for
+};
+
+// False: the delta needs a value or a total that this replica has dropped, and the caller must
+// fetch the whole key. A whole key is never refused.
+bool accepts_state(const KeyHead& head, const KeyUpkeep& upkeep, const KeyArrival& arrival,
+                   KeyClock clock);
 
 // The key as a client sees it. The view is valid until the key changes.
 class KeyView {
@@ -88,11 +114,7 @@ class KeyView {
 // Changes a key whose parts the caller owns.
 class ReplicatedKey {
  public:
-  struct Arrival {
-    const KeyState& state;
-    const VersionVector& they_saw;
-    const VersionVector& we_saw;  // covers the vector that a delta was made for
-  };
+  using Arrival = KeyArrival;
   struct Receipt {
     bool wrote = false;  // an expiry has taken the dot
     std::vector<KeyLoss> losses;
@@ -108,21 +130,35 @@ class ReplicatedKey {
 
   // Writes the expiry that is due, and decides unverified ones. Returns whether it has used `dot`.
   bool settle(const Dot& dot, KeyClock clock);
-  // Joins the two states, and expires what each side held at a deadline that has passed. nullopt:
-  // the delta needs a value or a total that this replica has dropped. Nothing has changed then, and
-  // the caller must fetch the whole key. A whole key is never refused.
-  std::optional<Receipt> receive(const Arrival& arrival, const Dot& dot, KeyClock clock);
+  // Makes the expiry of settle() a delete, under the same dot. No renewal may be missing here.
+  void finalize();
+  // As accepts_state(), but the result holds at any time until the next free_values().
+  bool reserve(const Arrival& arrival);
+  // Joins an accepted state, and expires what each side held at a deadline that has passed.
+  Receipt merge(const Arrival& arrival, const Dot& dot, KeyClock clock);
+  // Joins an accepted state, and expires nothing.
+  std::vector<KeyLoss> join(const Arrival& arrival);
+  // Merges a state if it is accepted.
+  std::optional<Receipt> receive(const Arrival& arrival, const Dot& dot, KeyClock clock) {
+    if (!accepts_state(head_, upkeep_, arrival, clock)) return std::nullopt;
+    return merge(arrival, dot, clock);
+  }
+
+  // These set a key of an initial snapshot, all of which is the first write of one actor.
+  void seed(const LwwTag& tag, std::string_view element, std::optional<std::string> value);
+  void seed_deadline(const Dot& dot, std::int64_t deadline);
 
   // Frees the values of hidden writes.
   void free_values(Sweep& sweep);
   // Removes stable garbage. A write is stable if every member has it and nothing concurrent can
-  // still arrive. A stable expiry first becomes a delete. Returns whether that has used `dot`.
+  // still arrive. A stable expiry first becomes a delete. Returns whether that needs a write,
+  // which takes `dot`. With a null dot, the write is left to another replica.
   bool collect(const VersionVector& stable, const Dot& dot, Sweep& sweep);
 
  private:
   friend class KeyCommand;
 
-  bool lacks_parts_for(const KeyHead& merged) const;
+  void take_head(KeyHead head);
   std::vector<Dot> edges() const;
   void join_cells(const Arrival& arrival, KeyLosses& losses);
 
@@ -143,6 +179,13 @@ class KeyCommand {
   void put(std::string_view element, std::string value);
   void add(std::string_view element, const Amount& by, CounterKind kind = CounterKind::kInteger);
   void remove(std::string_view element);
+
+  // These repair the writes of a wrong clock, an old copy or a corrupted disk. The first replaces
+  // only the register, whatever its timestamp. The second changes only one slot. The third repeats
+  // a delete that has seen only `writes`.
+  void restamp(std::string_view element, std::optional<std::string> value);
+  void join_slot(std::string_view element, const KeySlot& slot);
+  void delete_writes(const VersionVector& writes);
 
   // This must come last.
   void renew(std::int64_t deadline, std::int64_t lease = 0);

@@ -41,9 +41,15 @@ std::vector<KeyLoss> KeyLosses::losses_of(const Side& side, const Side& other, c
   if (side.visible.contains(reg.tag.dot) && (reg.value || reg.deletes)) {
     if (winner.tag != reg.tag && !other.saw.covers(reg.tag.dot) &&
         !(reg.deletes && winner.deletes)) {
-      found.push_back({KeyLoss::Cause::kConcurrentWrite, {}, reg.tag.dot, {reg.value}});
+      found.push_back({KeyLoss::Cause::kConcurrentWrite,
+                       {},
+                       reg.tag.dot,
+                       {reg.value},
+                       reg.tag.stamp,
+                       reg.origin});
     } else if (side.is_renewed && loses_to_expiry(reg, winner, other)) {
-      found.push_back({KeyLoss::Cause::kExpiry, {}, reg.tag.dot, {reg.value}});
+      found.push_back(
+          {KeyLoss::Cause::kExpiry, {}, reg.tag.dot, {reg.value}, reg.tag.stamp, reg.origin});
     }
   }
   for (const KeySlot& slot : cell.slots) {

@@ -25,6 +25,8 @@ struct KeyLoss {
   std::string element;
   Dot dot;
   CellContents contents;  // empty for a delete
+  Stamp stamp = {};       // an increment has none
+  Dot origin = {};        // of a string
 
   friend bool operator==(const KeyLoss&, const KeyLoss&) = default;
 };
@@ -32,7 +34,7 @@ struct KeyLoss {
 class KeyLosses {
  public:
   struct Input {
-    KeyHead head;  // with the expiry that is due
+    const KeyHead& head;  // with the expiry that is due
     const VersionVector& saw;
   };
 

@@ -34,6 +34,8 @@ CAPSTAN_KEY_MUTANT(overwritten_string_unlisted);
 CAPSTAN_KEY_MUTANT(freeing_drops_tag);
 CAPSTAN_KEY_MUTANT(freed_value_not_fetched);
 CAPSTAN_KEY_MUTANT(total_not_fetched);
+CAPSTAN_KEY_MUTANT(staged_totals_dropped);
+CAPSTAN_KEY_MUTANT(repair_unsent);
 CAPSTAN_KEY_MUTANT(unstable_state_collected);
 CAPSTAN_KEY_MUTANT(restored_write_collected);
 CAPSTAN_KEY_MUTANT(snapshot_totals_dropped);

@@ -8,6 +8,7 @@
 
 #include "ap/engine/stranded_writes.h"
 #include "ap/replica/replica.h"
+#include "ap/replica/row_view.h"
 #include "node/server/recovered.h"
 #include "node/startup/data_dir.h"
 
@@ -72,8 +73,9 @@ Result<std::vector<ap::Loss>> read_orphaned_store(const std::string& path, Versi
   std::vector<ap::Loss> all;
   std::size_t bytes = 0;
   ap::EndedStoreReader reader({.known = std::move(known), .now = replica.trusted_stamp()});
+  ap::RowView rows(table);
   while (!reader.is_done()) {
-    for (ap::Loss& loss : reader.next(table)) {
+    for (ap::Loss& loss : reader.next(rows.table())) {
       if (loss.loser.tag.dot.actor.node == identity.node) loss.loser.member = identity.name;
       bytes += all.emplace_back(std::move(loss)).bytes() + ap::Loss::kFixedBytes;
     }

@@ -4,11 +4,16 @@
 #include <algorithm>
 #include <cstddef>
 #include <initializer_list>
+#include <string>
+#include <utility>
 
 #include "ap/key/mutants.h"
 #include "crdt/key/mutants.h"
+#include "tests/ap/engine/key_scenarios.h"
+#include "tests/ap/engine/late_write_scenarios.h"
 #include "tests/ap/key/paged_replicas.h"
 #include "tests/crdt/key/scenarios.h"
+#include "tests/crdt/key/transfers.h"
 
 namespace capstan::key_test {
 
@@ -54,6 +59,32 @@ TEST_CASE("mutants: every broken rule of a key's pages is caught") {
        {&key_mutants::hidden_cells_counted, &key_mutants::restored_cells_uncounted}) {
     *mutant = true;
     CHECK(ap::test::renewal_restores_part_of_a_page() != "");
+    *mutant = false;
+  }
+}
+
+TEST_CASE("mutants: every broken rule of a key's transfer is caught") {
+  key_mutants::staged_totals_dropped = key_mutants::repair_unsent = true;
+  CHECK(increment_follows_reserved_expiry() != "");
+  CHECK(repair_reaches_peer() != "");
+  key_mutants::staged_totals_dropped = key_mutants::repair_unsent = false;
+}
+
+TEST_CASE("mutants: every broken rule of an engine that stores keys is caught") {
+  using namespace key_mutants;  // NOLINT(google-build-using-namespace)
+  const ap::test::KeyLayout layout;
+  const std::initializer_list<std::pair<bool*, std::string (*)()>> rows = {
+      {&score_order_ignores_head, ap::test::delete_spares_part_of_sorted_set},
+      {&expiry_omits_totals, ap::test::crash_follows_expiry_in_merge},
+      {&expiry_logged_apart, ap::test::crash_follows_expiry_in_merge},
+      {&expiry_always_final, ap::test::write_follows_missed_renewal},
+      {&stale_write_kept, [] { return late_writes_return(ap::test::WayBack::kOldCopy, 0); }}};
+  std::size_t position = 0;
+  for (const auto& [mutant, scenario] : rows) {
+    CAPTURE(++position);
+    CHECK(scenario() == "");
+    *mutant = true;
+    CHECK(scenario() != "");
     *mutant = false;
   }
 }

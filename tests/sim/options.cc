@@ -71,6 +71,8 @@ constexpr Flag kOptionFlags[] = {
     {"zones", &Options::zones, 0.15, 0.3},
 };
 
+constexpr const char* kKeyLayout = "key_layout";  // no cluster version selects it
+
 // Draws each value from the stream of its own name.
 class OptionDraws {
  public:
@@ -99,6 +101,7 @@ void draw_flags(Options& o, const OptionDraws& draw, const Overrides& overrides)
                          ? given->second
                          : draw.chance(flag.name, cp ? flag.cp_chance : flag.ap_chance);
   }
+  o.key_layout = overrides.contains(kKeyLayout) && overrides.at(kKeyLayout);
   // These workloads need keyspaces, or meet their hardest cases there.
   if (!overrides.contains("keyspaces")) {
     if (o.levels) o.keyspaces |= draw.chance("keyspaces with levels", cp ? 0.7 : 0.3);
@@ -208,7 +211,8 @@ void draw_cp_settings(Options& o, const OptionDraws& draw) {
 Rng named_stream(std::uint64_t seed, std::string_view name) { return Rng(xxh3(name, seed)); }
 
 bool is_flag(const std::string& name) {
-  return std::ranges::any_of(kOptionFlags, [&](const Flag& flag) { return flag.name == name; });
+  return name == kKeyLayout ||
+         std::ranges::any_of(kOptionFlags, [&](const Flag& flag) { return flag.name == name; });
 }
 
 Overrides flags_of(const Options& options) {

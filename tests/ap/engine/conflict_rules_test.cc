@@ -45,6 +45,10 @@ void check_rule(const ConflictRule& rule, bool a_earlier,
   world.run(kSecondTicks);
 
   std::string expected = a_earlier ? rule.a_earlier : rule.b_earlier;
+  // The delete of a key spares every write to its elements that it has not seen.
+  const bool is_spared = world.stores_keys && rule.b == "DEL k" &&
+                         (rule.a.starts_with("HSET") || rule.a.starts_with("ZADD"));
+  if (is_spared) expected = rule.b_earlier.substr(0, rule.b_earlier.rfind(" ("));
   const bool logged = expected.ends_with("logged)");
   const bool a_loses = a_earlier || expected.ends_with(" (A logged)");
   if (logged) expected.erase(expected.rfind(" ("));

@@ -1,5 +1,6 @@
 #include "tests/ap/engine/engine_world.h"
 
+#include <cstdlib>
 #include <utility>
 
 #include "ap/replica/refill.h"
@@ -30,6 +31,10 @@ struct EngineWorld::Node final : Sender {
   sim::MemoryStore store;
   std::unique_ptr<Engine> engine;
 };
+
+bool KeyLayout::is_selected() {
+  return instances_ > 0 || std::getenv("CAPSTAN_TEST_KEY_LAYOUT") != nullptr;
+}
 
 EngineWorld::EngineWorld(std::size_t nodes, Durability durability, std::size_t memtable_bytes_max)
     : durability_(durability), memtable_bytes_max_(memtable_bytes_max), first_(nodes) {
@@ -79,6 +84,7 @@ void EngineWorld::start(std::size_t i) {
   config.memtable_bytes_max = memtable_bytes_max_;
   config.seed = i;
   config.sync_deleted_keys = sync_deleted_keys;
+  config.stores_keys = stores_keys;
   config.cluster_version = [this] { return cluster_version; };
   node.clocks = ClockOffsets();
   config.clocks = &node.clocks;

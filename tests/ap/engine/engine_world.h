@@ -20,6 +20,21 @@ namespace capstan::ap::test {
 
 inline constexpr int kSecondTicks = 100;
 
+// Sets EngineConfig::stores_keys in the worlds that are created during its lifetime.
+// CAPSTAN_TEST_KEY_LAYOUT=1 does so for a whole run.
+class KeyLayout {
+ public:
+  KeyLayout() { ++instances_; }
+  ~KeyLayout() { --instances_; }
+  KeyLayout(const KeyLayout&) = delete;
+  KeyLayout& operator=(const KeyLayout&) = delete;
+
+  static bool is_selected();
+
+ private:
+  static inline int instances_ = 0;
+};
+
 class EngineWorld {
  public:
   explicit EngineWorld(std::size_t nodes, Durability durability = Durability::kSync,
@@ -81,6 +96,7 @@ class EngineWorld {
   StatusResult status(std::size_t node);
   std::uint64_t frames() const { return frames_sent_; }
   ClusterVersion cluster_version = ClusterVersion::kNewest;
+  const bool stores_keys = KeyLayout::is_selected();
   std::size_t sync_deleted_keys = kCollectedDeletesMax;  // from each node's next start
   // Called with each message that is sent.
   std::function<void(std::size_t from, const Message& message)> on_send;

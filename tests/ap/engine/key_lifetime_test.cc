@@ -101,7 +101,8 @@ TEST_CASE("ap keys: a write waits for the removal of a large key, in order with 
   }
 }
 
-TEST_CASE("ap keys: each iteration removes a bounded number of rows and tombstones") {
+TEST_CASE("ap keys: each iteration removes a bounded number of rows and tombstones" *
+          doctest::test_suite("rows")) {
   constexpr int kMembers = 12 * Reclaimer::kRowsPerIteration;
   EngineWorld world(2);
   fill_set(world, 0, "k", kMembers);
@@ -124,7 +125,8 @@ TEST_CASE("ap keys: each iteration removes a bounded number of rows and tombston
   CHECK(tombstones == 0);
 }
 
-TEST_CASE("ap keys: a write that waits beyond its timeout is refused and not applied") {
+TEST_CASE("ap keys: a write that waits beyond its timeout is refused and not applied" *
+          doctest::test_suite("rows")) {
   EngineWorld world(1);
   fill_set(world, 0, "k", 3 * kLargeSet);
   redis(world, 0, "del k");
@@ -198,7 +200,8 @@ TEST_CASE("ap expiry: a write that survives a TTL stays visible to its writer du
   CHECK(redis(world, 0, "smembers k") == "b");
 }
 
-TEST_CASE("ap expiry: cluster version 1 writes only the expiry format of release 0.1.0") {
+TEST_CASE("ap expiry: cluster version 1 writes only the expiry format of release 0.1.0" *
+          doctest::test_suite("rows")) {
   EngineWorld world(2);
   world.cluster_version = ClusterVersion::k1;
   int rows = 0;

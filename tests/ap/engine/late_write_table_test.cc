@@ -73,7 +73,9 @@ void check_late_case(const LateCase& row, WayBack way, int ttl) {
   world.heal();
   bring_back(world, way, store, copy);
   // A salvaged write has no causal context, so the value that it replaces counts as concurrent.
-  const bool replaces = way == WayBack::kSalvage && row.kind == LateWrite::Kind::kDelete;
+  // The head of a key records what its delete has seen.
+  const bool replaces =
+      way == WayBack::kSalvage && row.kind == LateWrite::Kind::kDelete && !world.stores_keys;
   for (std::size_t node = 0; node < 3; ++node) {
     CHECK(redis(world, node, has_expired ? "exists k" : row.read) ==
           (has_expired ? "0" : row.result));

@@ -10,6 +10,7 @@
 #include <vector>
 
 #include "ap/engine/job_queue.h"
+#include "ap/key/key_rows.h"
 #include "core/api/reply_gate.h"
 #include "core/storage/table_snapshot.h"
 #include "tests/ap/engine/engine_world.h"
@@ -79,6 +80,10 @@ TEST_CASE("ap long commands: commands on a whole collection take several turns")
   for (const auto& row : rows) {
     CAPTURE(row.first);
     while (!world.engine(0).idle()) world.run(1);
+    if (world.stores_keys && row.first.starts_with("set ")) {  // it changes only the head
+      CHECK(reply_text(world.ask(0, redis_txn(row.first)).value()) == row.second);
+      continue;
+    }
     CHECK(world.await(world.begin(row.first)) == row.second);
   }
 }
@@ -117,8 +122,10 @@ TEST_CASE("ap long commands: the ledger of a large store is read in slices, at o
   const Pending write = world.submit(0, redis_txn("sadd s later"));
   CHECK(world.await(write) == "1");
   REQUIRE(*ledger);
-  CHECK(count(**ledger) == 4 * kElements);
-  CHECK(count(world.get(0, BooksRequest{})) == 4 * kElements + 1);
+  // A key has one write for each SADD of fill_set(), and a row has one for each member.
+  const std::size_t writes = world.stores_keys ? 4 + 10 : 4 * kElements;
+  CHECK(count(**ledger) == writes);
+  CHECK(count(world.get(0, BooksRequest{})) == writes + 1);
 }
 
 TEST_CASE("ap long commands: a watch catches up meanwhile") {
@@ -181,7 +188,7 @@ TEST_CASE("ap long commands: a packed delta is checked before any of it is merge
   world.on_send = [&](std::size_t, const Message& message) {
     if (const auto* sent = std::get_if<Delta>(&message.body)) delta.packed = sent->packed;
   };
-  CHECK(redis(world, 1, "rename s t") == "OK");
+  CHECK(redis(world, 1, "copy s c replace; rename s t") == "1; OK");
   world.run(2);
   REQUIRE(delta.packed);
   Delta truncated;
@@ -217,7 +224,8 @@ TEST_CASE("ap long commands: a checkpoint that completes during a command waits 
   world.run(2 * kSecondTicks);  // `f` is now in the frozen memtable
   const Pending rename = world.begin("rename f t");
   const auto rows_in_base = [&] {
-    return world.base(0).contents().live[static_cast<std::size_t>(Space::kCell)];
+    const Space space = world.stores_keys ? kKeySpace : Space::kCell;
+    return world.base(0).contents().live[static_cast<std::size_t>(space)];
   };
   const auto before = rows_in_base();
   world.hold_checkpoints(0, false);
@@ -289,7 +297,7 @@ TEST_CASE("ap long commands: a key does not expire in the middle of a command") 
 TEST_CASE("ap long commands: waiting requests keep the order of their connection, and take turns") {
   SlowWorld world(1);
   const auto greedy = std::make_shared<Connection>(), slow = std::make_shared<Connection>();
-  world.begin("copy s c replace");
+  world.begin("copy s c replace; " + long_read(10));  // it outlasts the submissions below
   std::vector<Pending> copies(3);
   for (Pending& copy : copies) copy = send_as(world, {.gate = greedy}, "incr n; copy s c replace");
   slow->state = ReplyGate::State::kWait;

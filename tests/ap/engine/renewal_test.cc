@@ -239,7 +239,8 @@ TEST_CASE("ap renewal: the TTL of the next window keeps only what its node holds
                                   first,
                                   ttl};
           // A field stores one total for the increments of a node (docs/consistency.md).
-          const bool shares_total = creator == 2 && type.write.contains("hincrby");
+          const bool shares_total =
+              creator == 2 && type.write.contains("hincrby") && !KeyLayout::is_selected();
           CHECK(run.problem() == (shares_total ? "a node reads n 7 seen 1" : ""));
         }
       }
@@ -391,7 +392,8 @@ TEST_CASE("ap renewal: a renewed string that APPEND replaces is in the conflict 
   CHECK(logged == "old");
 }
 
-TEST_CASE("ap renewal: an edit under an unverified clock keeps the old string only if it lives") {
+TEST_CASE("ap renewal: an edit under an unverified clock keeps the old string only if it lives" *
+          doctest::test_suite("rows")) {
   using enum SuspendedStringRun::Truth;
   const std::vector<std::string> edits{"append s 7", "setrange s 1 45", "setrange s 0 9"};
   std::vector<std::string> sequences = edits;
@@ -421,7 +423,8 @@ TEST_CASE("ap renewal: an edit under an unverified clock keeps the old string on
   }
 }
 
-TEST_CASE("ap renewal: a put with ignore_lease keeps a suspended TTL, and a plain put removes it") {
+TEST_CASE("ap renewal: a put with ignore_lease keeps a suspended TTL, and a plain put removes it" *
+          doctest::test_suite("rows")) {
   using enum SuspendedStringRun::Truth;
   for (const std::string writes : {"incr s", "append s 7"}) {
     for (const auto truth : {kExpired, kWrongClock}) {
@@ -437,7 +440,8 @@ TEST_CASE("ap renewal: a put with ignore_lease keeps a suspended TTL, and a plai
   }
 }
 
-TEST_CASE("ap renewal: a replica that lacks renewed contents reports no peer as synced") {
+TEST_CASE("ap renewal: a replica that lacks renewed contents reports no peer as synced" *
+          doctest::test_suite("rows")) {
   EngineWorld world(3);
   miss_renewal(world);
   for (const bool exhausted : {true, false}) {
@@ -650,7 +654,7 @@ TEST_CASE("ap renewal: a backlog of expired keys shrinks in step with the writes
   for (const int writes : {0, 10, 300}) CHECK(backlog_shrinks_beside(writes) == "");
 }
 
-TEST_CASE("ap renewal: cluster version 3 writes no marks") {
+TEST_CASE("ap renewal: cluster version 3 writes no marks" * doctest::test_suite("rows")) {
   EngineWorld world(3);
   world.cluster_version = ClusterVersion::k3;
   miss_renewal(world);

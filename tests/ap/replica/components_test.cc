@@ -54,6 +54,7 @@ struct Parts {
   Zones zones{options, peers};
   CausalState causal;
   CellStore cells{table, journal};
+  KeyStore keys{options, table, journal, causal, cells};
   DeltaBuffer buffer;
   ProvisionalWrites provisional;
   ExposedWrites exposed{provisional};
@@ -62,7 +63,11 @@ struct Parts {
   LocalWriter writer{options, journal, peers, causal, cells, provisional, exposed, pusher};
   StaleWrites stale{journal, causal, cells, exposed, stability, writer};
   ExpirySealer sealer{options, causal, cells, stability, writer};
-  RemoteApplier applier{journal, causal, cells, buffer, stability, writer, stale, sealer};
+  KeyEditor editor{options, journal, causal, cells, keys, writer};
+  StaleKeys stale_keys{journal, cells, keys, exposed, stability, editor};
+  KeyMerger merger{journal, causal, cells, keys, stability, writer, editor, stale_keys};
+  RemoteApplier applier{journal, causal, cells,  buffer, stability,
+                        writer,  stale,  sealer, keys,   merger};
   SyncStage stage{options, table, journal, causal, cells, applier};
 };
 
@@ -139,7 +144,7 @@ TEST_CASE_FIXTURE(Parts, "ap ExposedWrites, TimestampRepair, Pusher: an old writ
   Beat beat;
   beat.you = kLocal;
   beat.forgotten = Hlc::at(2 * kSecond);
-  TimestampRepair(journal, peers, causal, cells, provisional, exposed, writer)
+  TimestampRepair(journal, peers, causal, cells, provisional, exposed, writer, keys, editor)
       .check_exposed(kPeer, beat);
   CHECK(cells.load("a")->tag.stamp > beat.forgotten);
   const Ready ready = flush();
@@ -174,9 +179,10 @@ TEST_CASE_FIXTURE(Parts, "ap SyncClient, SyncServer: a sync brings the missing c
   Parts other(kRemote);
   other.exposed.set_sound_actor(kRemote);
   other.writer.write("a", "v", {});
-  SyncServer server(options, rng, other.journal, other.causal, other.cells, other.exposed,
-                    other.stability, other.writer, other.stage);
-  SyncClient client(options, rng, journal, peers, causal, cells, writer, applier, stage, zones);
+  SyncServer server(options, rng, other.journal, other.causal, other.cells, other.keys,
+                    other.exposed, other.stability, other.writer, other.stage);
+  SyncClient client(options, rng, journal, peers, causal, cells, keys, writer, applier, stage,
+                    zones);
   client.add_peer(kPeer);
   client.reconnected(kPeer);
   peers.correct_vector(kPeer, other.causal.vector());
@@ -201,8 +207,8 @@ TEST_CASE_FIXTURE(Parts, "ap LocalWriter, Rebuild, WalReplay: a salvaged write r
     each->put(Space::kMeta, kept_name(row_of(1, "n")), encode_cell(salvaged));
   }
   const auto start = [](Parts& p, const Recovered& recovered) {
-    Rebuild rebuild(p.table, p.journal, p.peers, p.causal, p.cells, p.stability, p.writer,
-                    p.sealer);
+    Rebuild rebuild(p.table, p.journal, p.peers, p.causal, p.cells, p.stability, p.writer, p.sealer,
+                    p.keys, p.editor);
     rebuild.load();
     WalReplay(p.table, p.peers, p.causal, p.provisional, p.exposed, rebuild, p.applier,
               p.cells.books().log())

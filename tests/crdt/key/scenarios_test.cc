@@ -4,6 +4,8 @@
 
 #include <string>
 
+#include "tests/crdt/key/transfers.h"
+
 namespace capstan::key_test {
 
 TEST_CASE("key: every directed history reads as documented") {
@@ -11,6 +13,14 @@ TEST_CASE("key: every directed history reads as documented") {
     INFO(std::string(scenario.name));
     CHECK(scenario.run() == "");
   }
+}
+
+TEST_CASE("key: a reserved delta stays acceptable") {
+  CHECK(increment_follows_reserved_expiry() == "");
+}
+
+TEST_CASE("key: a delta carries a repair that has left no dot in its cell") {
+  CHECK(repair_reaches_peer() == "");
 }
 
 }  // namespace capstan::key_test

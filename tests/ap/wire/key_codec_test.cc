@@ -1,10 +1,13 @@
-#include "ap/key/key_codec.h"
+#include "ap/wire/key_codec.h"
 
 #include <doctest/doctest.h>
 
 #include <cstddef>
+#include <memory>
 #include <string>
+#include <variant>
 
+#include "ap/wire/packed.h"
 #include "tests/crdt/key/memory_key.h"
 
 namespace capstan::ap::test {
@@ -52,6 +55,38 @@ TEST_CASE("key codec: changed bytes are refused, or give a state that can be sen
     }
   }
   CHECK(refused > bytes.size() * 100);
+}
+
+TEST_CASE(
+    "key codec: a sync slice carries states, and a changed one is refused or can be sent on") {
+  SyncSlice slice;
+  for (const bool continues : {true, false}) {
+    CellState& item = slice.cells.emplace_back();
+    item.key = "k";
+    item.state = std::make_shared<const KeyState>(sample_state());
+    item.continues = continues;
+  }
+  const auto unpacked = [](const std::string& bytes) {
+    return unpack(Kind::kSyncSlice, shared_bytes(bytes));
+  };
+  const std::string bytes = pack(slice);
+  const SyncSlice back = std::get<SyncSlice>(unpacked(bytes).value());
+  REQUIRE(back.cells.size() == 2);
+  for (std::size_t i = 0; i < 2; ++i) {
+    CHECK(*back.cells[i].state == sample_state());
+    CHECK(back.cells[i].continues == slice.cells[i].continues);
+  }
+  for (std::size_t at = 0; at < bytes.size(); ++at) {
+    CHECK(!unpacked(bytes.substr(0, at)));
+    for (int bit = 0; bit < 8; ++bit) {
+      std::string changed = bytes;
+      changed[at] = static_cast<char>(changed[at] ^ (1 << bit));
+      Result<Body> body = unpacked(changed);
+      if (!body) continue;
+      std::get<SyncSlice>(*body).packed = {};
+      REQUIRE(unpacked(pack(*body)));
+    }
+  }
 }
 
 }  // namespace capstan::ap::test

@@ -2,11 +2,13 @@
 // position that cannot exceed `last` is stored as v (last - position).
 //
 //   context  = v HLC, list of actors as in ap/wire/packed.cc
-//   message  = context, v is whole, head, cells
+//   message  = context, state
+//   state    = u8 is whole, head, cells
 //   actor    = v position in the list of actors
 //   dot      = v sequence, [unless 0: actor]
 //   spans    = list of (dot of the last write, position before the first)
-//   head     = list of (dot of the last write, expired, cleared, counted),
+//   head     = list of (dot of the last write, u8 flags (1, 2, 4, 8), cleared, [flag 1: expired],
+//              [flag 2: counted], [flag 4: repaired], [flag 8: deleted]),
 //              list of (dot, zigzag v deadline, zigzag v lease, dot of the string, held spans,
 //              list of expired dots)
 //   cells    = list of (b element, cell)
@@ -17,7 +19,7 @@
 //              integer, 8 totals), [flag 2: removed], [flag 4: u8 kind, kind_at],
 //              [flag 8: list of (position, amount)]
 //   amount   = v 0 and zigzag v integer, or b decimal text
-#include "ap/key/key_codec.h"
+#include "ap/wire/key_codec.h"
 
 #include <algorithm>
 #include <functional>
@@ -26,6 +28,7 @@
 
 #include "ap/wire/packed.h"
 #include "ap/wire/packed_parts.h"
+#include "core/util/sliced_task.h"
 
 namespace capstan::ap {
 namespace {
@@ -87,8 +90,12 @@ void KeyWriter::head(const KeyHead& head) {
   number(head.writers().size());
   for (const KeyHead::Writer& one : head.writers()) {
     dot({one.actor, one.last});
-    for (const Sequence at : {one.expired, one.cleared, one.counted}) {
-      number(one.last.value - at.value);
+    const auto position = [&](Sequence at) { number(one.last.value - at.value); };
+    number((one.expired ? 1 : 0) | (one.counted ? 2 : 0) | (one.repaired ? 4 : 0) |
+           (one.deleted ? 8 : 0));
+    position(one.cleared);
+    for (const Sequence at : {one.expired, one.counted, one.repaired, one.deleted}) {
+      if (at) position(at);
     }
   }
   number(head.ttls().size());
@@ -104,6 +111,8 @@ void KeyWriter::head(const KeyHead& head) {
 
 void KeyWriter::upkeep(const KeyUpkeep& upkeep) {
   vector(upkeep.freed);
+  number(upkeep.reserved.size());
+  for (const Dot& edge : upkeep.reserved) dot(edge);
   number(upkeep.snapshot ? 1 : 0);
   if (!upkeep.snapshot) return;
   vector(upkeep.snapshot->seen);
@@ -230,7 +239,12 @@ KeyHead KeyReader::head() {
   for (std::uint64_t left = count(); left > 0 && in_.ok(); --left) {
     const auto [actor, last] = dot();
     require(static_cast<bool>(last));
-    writers.push_back({actor, last, before(last), before(last), before(last)});
+    const std::uint8_t flags = read_flags(in_, 15);
+    KeyHead::Writer& one = writers.emplace_back(actor, last, Sequence(), before(last));
+    if ((flags & 1) != 0) one.expired = before(last);
+    if ((flags & 2) != 0) one.counted = before(last);
+    if ((flags & 4) != 0) one.repaired = before(last);
+    if ((flags & 8) != 0) one.deleted = before(last);
   }
   std::vector<KeyTtl> ttls;
   for (std::uint64_t left = count(); left > 0 && in_.ok(); --left) {
@@ -248,6 +262,7 @@ KeyHead KeyReader::head() {
 
 KeyUpkeep KeyReader::upkeep() {
   KeyUpkeep upkeep{vector(), {}};
+  for (std::uint64_t left = count(); left > 0 && in_.ok(); --left) upkeep.reserved.push_back(dot());
   if (read_flag(in_)) upkeep.snapshot = {vector(), vector(), vector()};
   return upkeep;
 }
@@ -258,6 +273,7 @@ CellMap KeyReader::cells() {
   CellMap all;
   ByteView previous;
   for (std::uint64_t left = count(); left > 0 && in_.ok(); --left) {
+    SlicedTask::count_work();
     const ByteView element = bytes();
     require(element.size() <= kRowNameBytesMax && (all.size() == 0 || previous < element));
     all.set(element, cell());
@@ -317,13 +333,28 @@ Amount KeyReader::amount() {
   return std::move(wide).value_or(Amount());
 }
 
+void KeyWriter::state(const KeyState& state) {
+  number(state.is_whole ? 1 : 0);
+  head(state.head);
+  cells(state.cells);
+}
+
+KeyState KeyReader::state() {
+  const bool is_whole = read_flag(in_);
+  KeyState state{head(), cells(), is_whole};
+  for (const auto& [element, one] : state.cells) {
+    const auto is_listed = [&](const Dot& dot) {
+      return dot.sequence <= state.head.writer(dot.actor).last;
+    };
+    require(is_listed(one.reg.tag.dot) && std::ranges::all_of(one.slots, is_listed, &KeySlot::dot));
+  }
+  return state;
+}
+
 std::string pack_key(const KeyState& state) {
   KeyContext context;
   std::string body, bytes;
-  KeyWriter out(body, context);
-  out.number(state.is_whole ? 1 : 0);
-  out.head(state.head);
-  out.cells(state.cells);
+  KeyWriter(body, context).state(state);
   context.write(bytes);
   bytes.append(body);
   return bytes;
@@ -333,12 +364,8 @@ Result<KeyState> unpack_key(ByteView bytes) {
   Reader message(bytes);
   const KeyContext context = KeyContext::read(message);
   KeyReader in(message.raw(message.left()), context);
-  const std::uint64_t is_whole = in.number();
-  KeyState state{in.head(), in.cells(), is_whole == 1};
-  if (!message.ok() || !in.done() || is_whole > 1) return fail(ErrorCode::kMalformed, "key state");
-  if (!DotSpans(state.head.seen()).contains(state.cells.summary().writes)) {
-    return fail(ErrorCode::kMalformed, "key state with a write that its head lacks");
-  }
+  KeyState state = in.state();
+  if (!message.ok() || !in.done()) return fail(ErrorCode::kMalformed, "key state");
   return state;
 }
 

@@ -1,8 +1,7 @@
 // The bytes of an AP key (crdt/key/key.h), for its rows and for messages. key_codec.cc has the
 // layout.
 //
-// A row or a message starts with a context. A dot names its actor by its position there, and a
-// timestamp is the difference to the context's.
+// A row or a message starts with a context (ap/wire/key_context.h).
 //
 // Invariant: a reader trusts nothing. It returns sorted and consistent parts, or it rejects the
 // input and returns parts that the caller must discard.
@@ -12,19 +11,12 @@
 #include <string>
 #include <vector>
 
+#include "ap/wire/key_context.h"
 #include "core/util/coding.h"
 #include "core/util/result.h"
 #include "crdt/key/key.h"
 
 namespace capstan::ap {
-
-struct KeyContext {
-  std::vector<Actor> actors;
-  Stamp stamp;
-
-  static KeyContext read(Reader& in);
-  void write(std::string& out) const;
-};
 
 // Appends to `body`, and extends `context`.
 class KeyWriter {
@@ -34,6 +26,7 @@ class KeyWriter {
   void number(std::uint64_t value) { put_varint(body_, value); }
   void fixed(std::uint64_t value) { put_u64(body_, value); }
   void bytes(ByteView value) { put_bytes(body_, value); }
+  void state(const KeyState& state);
   void head(const KeyHead& head);
   void upkeep(const KeyUpkeep& upkeep);
   void cell(const KeyCell& cell);
@@ -59,6 +52,7 @@ class KeyReader {
   std::uint64_t number() { return in_.varint(); }
   std::uint64_t fixed() { return in_.u64(); }
   ByteView bytes() { return in_.bytes(); }
+  KeyState state();
   KeyHead head();
   KeyUpkeep upkeep();
   KeyCell cell();

@@ -1,0 +1,160 @@
+#include "ap/replica/key_editor.h"
+
+#include <utility>
+
+#include "ap/key/row_place.h"
+#include "ap/replica/key_ledger.h"
+#include "ap/replica/log_record.h"
+#include "core/util/sliced_task.h"
+
+namespace capstan::ap {
+
+KeyCommand& KeyEditor::command_for(ByteView key, std::optional<Stamp> stamp) {
+  if (is_writing(key) && write_->bytes <= options_.slice_bytes) {
+    return write_->command;
+  }
+  finish();
+  expire(key, false);
+  return write_.emplace(keys_, key, writer_.begin_key_write(bucket_of(key), stamp)).command;
+}
+
+Dot KeyEditor::wrote(ByteView element, std::size_t value_bytes) {
+  constexpr std::size_t kCellBytes = 16;
+  SlicedTask::count_work(2 + value_bytes / 1024);
+  write_->bytes += kCellBytes + element.size() + value_bytes;
+  write_->edit.note();
+  return write_->tag.dot;
+}
+
+void KeyEditor::finish() {
+  if (!write_) return;
+  KeyState delta;
+  if (!writer_.in_trial()) {
+    if (const auto& loss = write_->command.loss()) log_durably(write_->edit.key(), *loss);
+    delta = write_->command.delta();
+    note_write(cells_.books(), write_->tag.dot, delta);
+  }
+  writer_.finish_key_write(write_->edit.name(), delta, write_->tag.stamp, false);
+  write_->edit.commit();
+  write_.reset();
+}
+
+Dot KeyEditor::clear(ByteView key) {
+  finish();
+  {
+    const std::shared_ptr<const StoredKey> stored = keys_.read(key);
+    const DotSpans deleted(stored->head().cleared());
+    if (deleted.contains(stored->cells().summary().live)) return {};
+  }
+  command_for(key).clear();
+  return wrote({}, 0);
+}
+
+Dot KeyEditor::put(ByteView key, ByteView element, std::string value) {
+  const std::size_t bytes = value.size();
+  command_for(key).put(element, std::move(value));
+  return wrote(element, bytes);
+}
+
+Dot KeyEditor::add(ByteView key, ByteView element, const Amount& by, CounterKind kind) {
+  command_for(key).add(element, by, kind);
+  return wrote(element, by.wide_bytes());
+}
+
+Dot KeyEditor::remove(ByteView key, ByteView element) {
+  command_for(key).remove(element);
+  return wrote(element, 0);
+}
+
+// The deadline may have passed already, so a further change must begin with the expiry.
+Dot KeyEditor::renew(ByteView key, std::int64_t deadline, std::int64_t lease) {
+  command_for(key).renew(deadline, lease);
+  const Dot dot = wrote({}, 0);
+  finish();
+  return dot;
+}
+
+Dot KeyEditor::restamp(ByteView key, ByteView element, std::optional<std::string> value,
+                       std::optional<Stamp> stamp) {
+  finish();
+  command_for(key, stamp).restamp(element, std::move(value));
+  const Dot dot = wrote(element, 0);
+  finish();
+  return dot;
+}
+
+Dot KeyEditor::join_slot(ByteView key, ByteView element, const KeySlot& slot) {
+  finish();
+  command_for(key).join_slot(element, slot);
+  const Dot dot = wrote(element, 0);
+  finish();
+  return dot;
+}
+
+Dot KeyEditor::delete_writes(ByteView key, const VersionVector& writes) {
+  finish();
+  command_for(key).delete_writes(writes);
+  const Dot dot = wrote({}, 0);
+  finish();
+  return dot;
+}
+
+void KeyEditor::evict(ByteView key, ByteView element) {
+  finish();
+  const LwwTag old = keys_.read(key)->cells().get(element).reg.tag;
+  command_for(key, old.dot ? std::optional(old.stamp.just_after()) : std::nullopt);
+  remove(key, element);
+  finish();
+}
+
+void KeyEditor::discard(ByteView key, ByteView element, std::span<const Dot> writes,
+                        const Dot& winner) {
+  finish();
+  command_for(key);
+  std::vector<Loss> losses;
+  for (const Dot& write : writes) {
+    losses.push_back(lost_addition(row_at(key, element), write, {write_->tag.stamp, winner}));
+    cells_.books().log().add(losses.back());
+  }
+  journal_.log_mark(mark_conflicts(losses));
+  remove(key, element);
+  finish();
+}
+
+void KeyEditor::postpone(ByteView key, std::int64_t deadline, std::int64_t lease) {
+  finish();
+  write_.emplace(keys_, key, writer_.begin_key_write(bucket_of(key), {}));
+  renew(key, deadline, lease);
+}
+
+bool KeyEditor::expire(ByteView key, bool is_final) {
+  CAPSTAN_ASSERT(!write_);
+  if (keys_.read(key)->head().is_settled(keys_.clock())) return false;
+  KeyEdit edit(keys_, key, {KeyEdit::Source::kLocal, true});
+  if (!edit.key().rules().settle(causal_.next_dot(), keys_.clock())) return false;
+  if (is_final) edit.key().rules().finalize();
+  publish(edit, {}, true);
+  edit.commit();
+  return true;
+}
+
+void KeyEditor::publish(KeyEdit& edit, std::span<const std::string> elements, bool is_expiry) {
+  const StoredKey& key = edit.key();
+  const LwwTag tag = writer_.begin_key_write(edit.bucket(), {});
+  CAPSTAN_ASSERT(key.head().writer(tag.dot.actor).last >= tag.dot.sequence);
+  if (!writer_.in_trial()) cells_.books().merged(tag.dot);
+  writer_.finish_key_write(key.name(),
+                           key_delta(key.head(), key.cells(), key.head().seen(), elements),
+                           tag.stamp, is_expiry);
+}
+
+void KeyEditor::log_durably(const StoredKey& key, const KeyLoss& loss, std::int64_t deadline) {
+  ConflictLog& log = cells_.books().log();
+  const std::uint64_t before = log.total();
+  log_loss(cells_.books(), key, loss, deadline);
+  if (log.total() == before || journal_.replaying()) return;
+  std::optional<Loss> entry = log.find(log.total());
+  if (entry && entry->bodies_kept) journal_.log_mark(mark_conflicts({*std::move(entry)}));
+}
+
+}  // namespace capstan::ap

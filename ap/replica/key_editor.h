@@ -1,0 +1,89 @@
+// Applies the local writes to AP keys. The changes that one command makes to one key are one write,
+// which has one dot and becomes one update of the batch (ap/replica/local_writer.h).
+//
+// The first change of a key writes its expiry if that is due. A command that changes nothing
+// therefore writes nothing.
+//
+// Invariant: at most one write is open, and finish() precedes every other use of the replica but a
+// read of keys. A command becomes several writes if it returns to a key, or if it is very large.
+#pragma once
+
+#include <cstdint>
+#include <optional>
+#include <string>
+
+#include "ap/replica/key_edit.h"
+#include "ap/replica/local_writer.h"
+
+namespace capstan::ap {
+
+// The functions of commands are those of KeyCommand, and return the dot of their write.
+class KeyEditor {
+ public:
+  KeyEditor(const ReplicaOptions& options, Journal& journal, const CausalState& causal,
+            CellStore& cells, KeyStore& keys, LocalWriter& writer)
+      : options_(options),
+        journal_(journal),
+        causal_(causal),
+        cells_(cells),
+        keys_(keys),
+        writer_(writer) {}
+
+  // Returns no dot if the key holds nothing that a renewal could restore.
+  Dot clear(ByteView key);
+  Dot put(ByteView key, ByteView element, std::string value);
+  Dot add(ByteView key, ByteView element, const Amount& by, CounterKind kind);
+  Dot remove(ByteView key, ByteView element);
+  Dot renew(ByteView key, std::int64_t deadline, std::int64_t lease);
+  void finish();
+  bool is_writing(ByteView key) const { return write_ && write_->edit.name() == key; }
+
+  // Each of these is a write of its own. nullopt is a new timestamp.
+  Dot restamp(ByteView key, ByteView element, std::optional<std::string> value,
+              std::optional<Stamp> stamp);
+  Dot delete_writes(ByteView key, const VersionVector& writes);
+  Dot join_slot(ByteView key, ByteView element, const KeySlot& slot);
+  // Removes a cell in such a way that every concurrent write survives.
+  void evict(ByteView key, ByteView element);
+  // Removes an addition to a remove-wins set, and lists its writes as lost to `winner`.
+  void discard(ByteView key, ByteView element, std::span<const Dot> writes, const Dot& winner);
+  // Replaces a deadline that a slow clock has set, even if it has passed.
+  void postpone(ByteView key, std::int64_t deadline, std::int64_t lease);
+  // Writes the expiry that is due. `is_final`: no renewal can be missing here.
+  bool expire(ByteView key, bool is_final);
+
+  // Publishes a write that the caller has made under the next dot. The edit must not be committed.
+  void publish(KeyEdit& edit, std::span<const std::string> elements, bool is_expiry);
+  // Lists a loss that WAL replay would not find again.
+  void log_durably(const StoredKey& key, const KeyLoss& loss, std::int64_t deadline = 0);
+
+  // Rises with each call, for the positions of a list.
+  std::int64_t next_insert() { return ++inserts_; }
+
+ private:
+  struct Write {
+    Write(KeyStore& keys, ByteView key, const LwwTag& written)
+        : edit(keys, key, {KeyEdit::Source::kLocal}),
+          tag(written),
+          command(edit.key().rules(), written) {}
+
+    KeyEdit edit;
+    LwwTag tag;
+    KeyCommand command;
+    std::size_t bytes = 0;
+  };
+
+  KeyCommand& command_for(ByteView key, std::optional<Stamp> stamp = {});
+  Dot wrote(ByteView element, std::size_t value_bytes);
+
+  const ReplicaOptions& options_;
+  Journal& journal_;
+  const CausalState& causal_;
+  CellStore& cells_;
+  KeyStore& keys_;
+  LocalWriter& writer_;
+  std::optional<Write> write_;
+  std::int64_t inserts_ = 0;
+};
+
+}  // namespace capstan::ap

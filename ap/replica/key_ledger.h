@@ -1,0 +1,58 @@
+// Enters the writes that leave the cells of one AP key into the write ledger (ap/replica/books.h).
+//
+// A delete or an expiry changes only the head, so the head tells the final status of a hidden write
+// for as long as its cell is stored. A command is one write, and has the best status of its cells.
+#pragma once
+
+#include <functional>
+
+#include "ap/key/stored_key.h"
+#include "ap/replica/books.h"
+
+namespace capstan::ap {
+
+// The writes that the stored cells of a key hold.
+void each_fate(const StoredKey& key, const std::function<void(const Dot&, WriteFate)>& visit);
+
+// Enters a write that leaves no register to tell its status, such as an EXPIRE or an increment.
+void note_write(Books& books, const Dot& write, const KeyState& delta);
+
+// Enters the arrived deletes that the merge has dropped without a conflict. Call it after
+// log_loss().
+void note_merged_deletes(Books& books, const StoredKey& key, const KeyArrival& arrival);
+
+// The entry of ap/replica/collected_deletes.h for the hidden registers of a key. They have won over
+// earlier concurrent writes, as tombstones do.
+std::string hidden_registers_of(ByteView key);
+
+// Lists a write that has lost. `key` is the result of the merge. A lost string has the TTL that
+// it has there, or else `deadline`.
+void log_loss(Books& books, const StoredKey& key, const KeyLoss& loss, std::int64_t deadline = 0);
+
+// The arguments must outlive the object. `before` and `now` are the visible writes.
+class KeyLedger {
+ public:
+  KeyLedger(Books& books, const StoredKey& key, const DotSpans& before, const DotSpans& now,
+            NodeId node)
+      : books_(books), key_(key), before_(before), now_(now), node_(node) {}
+  ~KeyLedger();
+  KeyLedger(const KeyLedger&) = delete;
+  KeyLedger& operator=(const KeyLedger&) = delete;
+
+  // `saw` is what the writer or the sender had seen, or null for everything.
+  void replaced(const KeyPages::Replaced& old, const KeyCell& cell, const VersionVector* saw,
+                bool is_slice);
+  // Returns the timestamp of the register that has left, if one has.
+  Stamp collected(const KeyPages::Replaced& old, const KeyCell& cell);
+
+ private:
+  void note_hidden(const Dot& write);
+
+  Books& books_;
+  const StoredKey& key_;
+  const DotSpans &before_, &now_;
+  NodeId node_;
+  LwwTag latest_hidden_;  // of the collected registers
+};
+
+}  // namespace capstan::ap

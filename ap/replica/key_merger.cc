@@ -1,0 +1,205 @@
+#include "ap/replica/key_merger.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "ap/key/mutants.h"
+#include "ap/key/row_place.h"
+#include "ap/replica/key_ledger.h"
+#include "core/util/sliced_task.h"
+#include "datatypes/counter_text.h"
+
+namespace capstan::ap {
+namespace {
+
+// A writer has seen its own earlier writes, and so has the receiver by the time of this one.
+VersionVector with_earlier_writes(BucketContext context, const Dot& write) {
+  VersionVector seen = context.vector();
+  seen.raise(write.actor, {write.sequence.value - 1});
+  return seen;
+}
+
+}  // namespace
+
+bool KeyMerger::refuse(const std::string& key) {
+  refused_.insert(xxh3(key));
+  return false;
+}
+
+bool KeyMerger::accepts(const Delta& delta) {
+  bool accepted = true;
+  for (const Update& update : delta.updates) {
+    if (!update.state) continue;
+    if (!keys_.is_active()) return false;
+    const Bucket bucket = bucket_of(update.key);
+    const Dot write{delta.origin, update.sequence};
+    if (causal_.context(bucket).covers(write) || !update.state->head.may_need_parts(write))
+      continue;
+    VersionVector they_saw =
+        with_earlier_writes({delta.deps, find_ahead(delta.ahead, bucket)}, write);
+    they_saw.raise(write.actor, write.sequence);
+    const VersionVector we_saw = causal_.context(bucket).vector();
+    if (!keys_.read(update.key)->accepts({*update.state, they_saw, we_saw}, keys_.clock())) {
+      accepted = refuse(update.key);
+    }
+  }
+  return accepted;
+}
+
+bool KeyMerger::accepts(const std::vector<SyncSlice>& parts, bool is_staged) {
+  bool accepted = true;
+  for (const SyncSlice& part : parts) {
+    for (const CellState& item : part.cells) {
+      if (item.state && !keys_.is_active()) return false;
+      if (!item.state || item.continues) continue;
+      const Bucket bucket = bucket_of(item.key);
+      const VersionVector we_saw = causal_.context(bucket).vector();
+      if (we_saw.covers(item.state->head.seen()) || keys_.read(item.key)->is_empty()) continue;
+      const VersionVector they_saw =
+          BucketContext{part.vector, find_ahead(part.ahead, bucket)}.vector();
+      const ReplicatedKey::Arrival arrival{*item.state, they_saw, we_saw};
+      KeyEdit edit(keys_, item.key, {KeyEdit::Source::kSlice});
+      const bool reserves = is_staged && edit.key().cells().has_elements();
+      const std::size_t reserved = edit.key().upkeep().reserved.size();
+      if (reserves ? !edit.key().rules().reserve(arrival)
+                   : !edit.key().accepts(arrival, keys_.clock())) {
+        accepted = refuse(item.key);
+      }
+      if (edit.key().upkeep().reserved.size() != reserved) edit.commit();
+    }
+  }
+  return accepted;
+}
+
+void KeyMerger::ask_for_keys(SyncRequest& request) {
+  constexpr std::size_t kListedKeysMax = 65'536;
+  if (!keys_.is_active()) return;
+  requested_ = refused_;
+  request.small_keys_whole = keys_.totals().with_garbage > 0;
+  request.all_keys_whole = refused_.size() > kListedKeysMax;
+  if (!request.all_keys_whole) request.whole_keys.assign(refused_.begin(), refused_.end());
+}
+
+void KeyMerger::sync_finished() {
+  for (const std::uint64_t hash : std::exchange(requested_, {})) refused_.erase(hash);
+}
+
+void KeyMerger::merge(const Delta& delta, const Update& update) {
+  const Bucket bucket = bucket_of(update.key);
+  const Dot write{delta.origin, update.sequence};
+  const VersionVector we_saw = with_earlier_writes(causal_.context(bucket), write);
+  VersionVector they_saw =
+      with_earlier_writes({delta.deps, find_ahead(delta.ahead, bucket)}, write);
+  they_saw.raise(write.actor, write.sequence);
+  causal_.clock().observe(update.stamp);
+  note_write(cells_.books(), write, *update.state);
+  KeyEdit edit(keys_, update.key, {KeyEdit::Source::kDelta, update.ends, &they_saw});
+  join(edit, {*update.state, they_saw, we_saw});
+}
+
+void KeyMerger::merge(const CellState& item, const SyncSlice& slice, const VersionVector& sender,
+                      const DeletedKeys* deleted) {
+  causal_.clock().observe(item.stamp);
+  if (!partial_ && !item.continues) {
+    return merge_item(item.key, *item.state, slice, sender, deleted);
+  }
+  if (!partial_) partial_ = {item.state->head, {}, item.state->is_whole};
+  for (const auto& [element, cell] : item.state->cells) partial_->cells.set(element, cell);
+  if (!item.continues) {
+    merge_item(item.key, *std::exchange(partial_, std::nullopt), slice, sender, deleted);
+  }
+}
+
+void KeyMerger::merge_absent(const std::string& key, const SyncSlice& slice,
+                             const VersionVector& sender, const DeletedKeys* deleted) {
+  if (!keys_.read(key)->is_empty()) merge_item(key, KeyState(), slice, sender, deleted);
+}
+
+// Only a full sync can show that the sender has collected writes which are still here.
+void KeyMerger::merge_item(const std::string& key, const KeyState& state, const SyncSlice& slice,
+                           const VersionVector& sender, const DeletedKeys* deleted) {
+  const Bucket bucket = bucket_of(key);
+  const VersionVector we_saw = causal_.context(bucket).vector();
+  if (!(slice.full && state.is_whole) && we_saw.covers(state.head.seen())) return;
+  const VersionVector they_saw = BucketContext{sender, find_ahead(slice.ahead, bucket)}.vector();
+  KeyEdit edit(keys_, key, {KeyEdit::Source::kSlice, false, &they_saw});
+  const ReplicatedKey::Arrival arrival{state, they_saw, we_saw};
+  if (!journal_.replaying()) stale_.find(edit.key(), arrival, slice, deleted);
+  join(edit, arrival);
+}
+
+void KeyMerger::join(KeyEdit& edit, const ReplicatedKey::Arrival& arrival) {
+  StoredKey& key = edit.key();
+  SlicedTask::count_work(1 + arrival.state.cells.size());
+  if (is_lease(key.name()) && !journal_.replaying() &&
+      !arrival.they_saw.covers(key.head().seen())) {
+    merged_leases_.emplace(key.name());
+  }
+  ReplicatedKey::Receipt receipt;
+  if (journal_.replaying()) {
+    receipt.losses = key.rules().join(arrival);
+  } else {
+    const Dot dot{causal_.actor(), {causal_.head().value + expired_.size() + 1}};
+    receipt = key.rules().merge(arrival, dot, keys_.clock());
+  }
+  if (receipt.wrote) {
+    expired_.emplace_back(key.name());
+    counters_.try_emplace(expired_.back());
+  }
+  if (const auto owed = counters_.find(key.name()); owed != counters_.end()) {
+    for (const auto& [element, cell] : arrival.state.cells) {
+      const auto has_edge = [](const KeySlot& slot) { return slot.totals.size() > 1; };
+      if (std::ranges::any_of(key.cells().get(element).slots, has_edge) &&
+          !key_mutants::expiry_omits_totals) {
+        owed->second.push_back(element);
+      }
+    }
+  }
+  for (const KeyLoss& loss : receipt.losses) {
+    if (loss.cause == KeyLoss::Cause::kExpiry) {
+      editor_.log_durably(key, loss);
+    } else {
+      log_loss(cells_.books(), key, loss);
+    }
+  }
+  note_merged_deletes(cells_.books(), key, arrival);
+  log_hidden_increments(key, arrival.state);
+  edit.commit();
+}
+
+// A value that is no number hides the concurrent increments. Only their writer knows that a slot
+// has its final sum, unless it has retired.
+void KeyMerger::log_hidden_increments(const StoredKey& key, const KeyState& state) {
+  for (const auto& [element, theirs] : state.cells) {
+    const KeyCell& cell = key.cells().get(element);
+    if (cell.slots.empty() || !cell.reg.value) continue;
+    const DotSpans visible = key.head().visible();
+    if (!cell.reg.is_shown(visible) || data::exact_value(*cell.reg.value, CounterKind::kFloat)) {
+      continue;
+    }
+    for (const KeySlot& slot : cell.slots) {
+      const bool is_final = slot.actor.node == causal_.node() ||
+                            (!journal_.replaying() && stability_.is_retired(slot.actor));
+      const Amount sum = slot.total_at(slot.last) - slot.total_at(slot.floor(visible));
+      if (!is_final || sum == 0 || slot.kind == CounterKind::kScore) continue;
+      log_loss(cells_.books(), key,
+               {KeyLoss::Cause::kConcurrentWrite, element, slot.dot(), {{}, sum, slot.kind}});
+    }
+  }
+}
+
+// The dependencies of these writes include the whole merge, so they carry the final state.
+void KeyMerger::finish() {
+  partial_.reset();
+  if (expired_.empty() && !stale_.has_found()) return;
+  writer_.set_follows_merge(!key_mutants::expiry_logged_apart);
+  for (const std::string& key : std::exchange(expired_, {})) {
+    KeyEdit edit(keys_, key, {KeyEdit::Source::kUpkeep});
+    editor_.publish(edit, counters_.at(key), true);
+  }
+  counters_.clear();
+  stale_.discard_found();
+  if (!key_mutants::expiry_logged_apart) writer_.set_follows_merge(false);
+}
+
+}  // namespace capstan::ap

@@ -1,0 +1,184 @@
+#include "ap/replica/key_restorer.h"
+
+#include <algorithm>
+
+#include "ap/key/row_place.h"
+#include "ap/replica/key_ledger.h"
+#include "ap/replica/late_write.h"
+#include "ap/replica/unstamped_deletes.h"
+#include "ap/wire/mutants.h"
+
+namespace capstan::ap {
+
+KeyRestorer::KeyRestorer(const Parts& parts, const std::string& key, const KeyState& salvaged,
+                         const HasMoved& has_moved)
+    : parts_(parts),
+      key_(key),
+      salvaged_(salvaged),
+      has_moved_(has_moved),
+      seen_(parts.causal.context(bucket_of(key)).vector()),
+      view_(salvaged.head, salvaged.cells, parts.keys.clock()) {}
+
+bool KeyRestorer::is_unseen(const Dot& write) const {
+  return !seen_.covers(write) && !has_moved_(write);
+}
+
+// Several replicas can be corrupted at once, and each restores its own writes.
+bool KeyRestorer::is_missing(const Dot& write) const {
+  return is_unseen(write) && !parts_.peers.has_node(write.actor.node);
+}
+
+KeyCell KeyRestorer::current(ByteView element) const {
+  return parts_.keys.read(key_)->cells().get(element);
+}
+
+DotSpans KeyRestorer::visible_now() const {
+  return parts_.keys.read(key_)->view(parts_.keys.clock()).visible();
+}
+
+void KeyRestorer::restore() {
+  const auto has_unseen = [this](const KeyHead::Writer& one) {
+    return is_unseen({one.actor, one.last});
+  };
+  if (std::ranges::none_of(salvaged_.head.writers(), has_unseen)) return;
+  repeat_deletes();
+  for (const auto& [element, cell] : salvaged_.cells) {
+    for (const KeySlot& slot : cell.slots) repeat_removal(element, slot);
+    if (cell.reg.tag.dot) restore_register(element, cell.reg);
+    for (const KeySlot& slot : cell.slots) restore_slot(element, slot);
+  }
+  restore_ttl();
+  parts_.editor.finish();
+}
+
+// What a deadline of the salvaged key has ended goes too, unless a peer has renewed the key.
+void KeyRestorer::repeat_deletes() {
+  const KeyHead& head = salvaged_.head;
+  VersionVector gone = head.cleared();
+  std::shared_ptr<const StoredKey> now = parts_.keys.read(key_);
+  const auto is_known = [seen = head.seen()](const KeyTtl& ttl) { return seen.covers(ttl.dot); };
+  if (std::ranges::all_of(now->head().ttls(), is_known)) {
+    const bool has_ended = view_.visible() != head.visible() && view_.visible().empty();
+    gone.join(has_ended ? head.seen() : head.hidden_prefix());
+  }
+  const DotSpans left = DotSpans(gone).without(DotSpans(now->head().cleared()));
+  const bool removes = left.intersects(now->cells().summary().live);
+  now.reset();
+  if (removes) parts_.editor.delete_writes(key_, gone);
+}
+
+void KeyRestorer::restore_register(const std::string& element, const KeyRegister& reg) {
+  // A peer can crash before it stores a write that has replaced an acknowledged one here.
+  const bool origin_lacks_it = is_unseen(reg.tag.dot) && !mutants::peer_register_dropped &&
+                               parts_.stability.is_retired(reg.tag.dot.actor);
+  const KeyRegister now = current(element).reg;
+  if (!is_missing(reg.tag.dot) && !origin_lacks_it) return;
+  // A hidden value still replaces the older ones.
+  const bool is_value = reg.value && reg.is_shown(view_.visible());
+  const bool is_rival_shown = now.is_shown(visible_now());
+  if (reg.is_value() && !is_value && !is_rival_shown) return;
+  const Stamp collected = parts_.books.deletes().until(row_at(key_, element), false);
+  const bool is_restored = now.tag.stamp == reg.tag.stamp && now.deletes == !is_value &&
+                           (!is_value || !now.value || now.value == reg.value);
+  using enum LateWrite::Kind;
+  const Verdict verdict = verdict_on({.kind = is_value ? kValue : kDelete,
+                                      .is_known = is_restored,
+                                      .stamp = reg.tag.stamp,
+                                      .rival = now.tag.dot ? now.tag.stamp : collected});
+  const auto log = [&](const KeyRegister& loser) {
+    parts_.editor.log_durably(*parts_.keys.read(key_),
+                              {KeyLoss::Cause::kConcurrentWrite,
+                               element,
+                               loser.tag.dot,
+                               {loser.value},
+                               loser.tag.stamp,
+                               loser.origin},
+                              &loser == &reg && element == kOwnCell ? view_.deadline() : 0);
+  };
+  if (verdict == Verdict::kConflict && (is_value || reg.deletes)) log(reg);
+  if (element == kOwnCell && is_value) has_string_ = verdict == Verdict::kMerge || is_restored;
+  if (verdict != Verdict::kMerge) return;
+  // Only an edit of the same string keeps its TTL.
+  if (is_value && is_rival_shown && now.origin != reg.origin) {
+    parts_.editor.restamp(key_, element, std::nullopt, reg.tag.stamp);
+  }
+  parts_.editor.restamp(key_, element, is_value ? reg.value : std::nullopt, reg.tag.stamp);
+  if (is_rival_shown && !salvaged_.head.seen().covers(now.tag.dot)) log(now);
+}
+
+// Removes only what the salvaged removal had removed, so two replicas can both repeat it.
+void KeyRestorer::repeat_removal(const std::string& element, const KeySlot& slot) {
+  const KeyCell now = current(element);
+  const KeySlot* known = now.find(slot.actor);
+  if (known == nullptr || known->begun > slot.begun) return;
+  KeySlot removed = *known;
+  // A slot restarts only after a removal of all its increments.
+  removed.removed = known->begun < slot.begun ? known->last : std::min(slot.removed, known->last);
+  if (removed.removed <= known->removed) return;
+  const auto is_earlier = [&](const KeySlot::Total& total) { return total.at <= removed.removed; };
+  if (removed.removed < known->last) {
+    removed.totals.clear();
+    std::ranges::copy_if(slot.totals, std::back_inserter(removed.totals), is_earlier);
+  }
+  parts_.editor.join_slot(key_, element, removed);
+}
+
+void KeyRestorer::restore_slot(const std::string& element, const KeySlot& slot) {
+  const Sequence floor = slot.floor(view_.visible());
+  if (floor == slot.last || !is_missing(slot.dot())) return;
+  const KeyCell now = current(element);
+  const KeySlot* known = now.find(slot.actor);
+  const bool is_same = known != nullptr && known->begun == slot.begun;
+  const Sequence counted = std::max(floor, is_same ? known->last : Sequence());
+  const Amount rest = slot.total_at(slot.last) - slot.total_at(counted);
+  // The peers may have removed and collected their part of the slot, so its amount is unknown.
+  const bool is_collected = !is_same && seen_.covers(Dot{slot.actor, slot.begun});
+  const bool is_exact = !is_collected && slot.actor.node == parts_.causal.node();
+  const std::string row = row_at(key_, element);
+  // A salvaged write has no causal context.
+  const bool may_be_removed =
+      !now.exists(visible_now()) && may_have_missed_removal(row, parts_.keys, parts_.books, {});
+  using enum LateWrite::Kind;
+  const Verdict verdict = verdict_on(
+      {.kind = rest != 0 ? kIncrement : kPresence,
+       .is_known = counted >= slot.last || (known != nullptr && known->begun > slot.begun),
+       .is_partly_applied = !is_exact,
+       .may_be_removed = may_be_removed});
+  if (verdict == Verdict::kSuperseded) return;
+  if (may_be_removed) {
+    parts_.books.addition_lost(row, slot.dot(), {Hlc::at(parts_.causal.time().earliest), {}});
+  } else if (verdict == Verdict::kConflict) {
+    parts_.editor.log_durably(
+        *parts_.keys.read(key_),
+        {KeyLoss::Cause::kConcurrentWrite, element, slot.dot(), {{}, rest, slot.kind}});
+  } else if (is_exact && !slot.totals.empty() && !mutants::restored_slot_renamed) {
+    KeySlot restored = slot;
+    if (floor >= slot.begun) restored.removed = floor;
+    parts_.editor.join_slot(key_, element, restored);
+  } else {
+    parts_.editor.add(key_, element, rest, slot.kind);
+    parts_.editor.finish();
+  }
+}
+
+void KeyRestorer::restore_ttl() {
+  const KeyRegister& own = salvaged_.cells.get(kOwnCell).reg;
+  const KeyTtl* ttl = salvaged_.head.deciding_ttl(own);
+  if (ttl == nullptr || ttl->deadline <= parts_.keys.clock().now || mutants::salvage_without_ttl) {
+    return;
+  }
+  std::shared_ptr<const StoredKey> now = parts_.keys.read(key_);
+  const KeyRegister& string = now->cells().get(kOwnCell).reg;
+  const KeyView view = now->view(parts_.keys.clock());
+  const bool applies =
+      has_string_ ||
+      (is_missing(ttl->dot) && (!string.is_shown(view.visible()) || string.origin == ttl->string));
+  const KeyTtl* rival = now->head().deciding_ttl(string);
+  const bool wins = rival == nullptr || salvaged_.head.seen().covers(rival->dot) ||
+                    rival->deadline < ttl->deadline;
+  const bool renews = view.exists() && applies && wins && view.deadline() != ttl->deadline;
+  now.reset();
+  if (renews) parts_.editor.renew(key_, ttl->deadline, ttl->lease);
+}
+
+}  // namespace capstan::ap

@@ -1,0 +1,50 @@
+// The AP keys that need background work, in Space::kOrder. The schedule takes no memory, so garbage
+// can wait for an absent member for any time.
+//
+//   'd', be64 deadline, key                 an expiry is due
+//   'g', be64 time, key                     the key has new garbage
+//   'w', actor, be64 sequence, key          its garbage waits until this write is stable
+//
+// Times are in wall milliseconds. Invariant: a key has exactly the deadline row of its stored head.
+// A visit can outlast its key, and then finds nothing to do.
+#pragma once
+
+#include <cstddef>
+#include <cstdint>
+#include <string>
+#include <vector>
+
+#include "core/storage/table.h"
+#include "crdt/key/head.h"
+
+namespace capstan::ap {
+
+class KeySchedule {
+ public:
+  struct Visit {
+    std::string row, key;
+    bool is_timed = false;
+  };
+
+  explicit KeySchedule(Table& table) : table_(table) {}
+
+  // KeyTtl::kNoDeadline stands for none.
+  void move_deadline(ByteView key, std::int64_t from, std::int64_t to);
+  // False: due() is empty.
+  bool may_be_due(std::int64_t upto) const { return upto >= next_deadline_; }
+  // The earliest first.
+  std::vector<std::string> due(std::int64_t upto, std::size_t limit) const;
+
+  void visit_at(ByteView key, std::int64_t time);
+  void visit_after(ByteView key, const Dot& write);
+  // Both append at most `limit` visits in total. A time that no correct clock can have set is due.
+  void timed_visits(std::int64_t now, std::size_t limit, std::vector<Visit>& out) const;
+  void stable_visits(const VersionVector& stable, std::size_t limit, std::vector<Visit>& out) const;
+  void finish(const Visit& visit) { table_.erase(Space::kOrder, visit.row); }
+
+ private:
+  Table& table_;
+  mutable std::int64_t next_deadline_ = 0;  // none is earlier
+};
+
+}  // namespace capstan::ap

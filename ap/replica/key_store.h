@@ -1,0 +1,91 @@
+// The AP keys of one replica (ap/key/stored_key.h), with their totals and their schedule. Only
+// ap/replica/key_edit.h changes them. The revision, the digests, the change index and the ledger
+// are shared with the rows of ap/replica/cell_store.h.
+//
+// Invariant: a key is open at most once, so a reader sees the command that is writing it.
+#pragma once
+
+#include <array>
+#include <cstdint>
+#include <functional>
+#include <memory>
+#include <vector>
+
+#include "ap/key/stored_key.h"
+#include "ap/replica/causal_state.h"
+#include "ap/replica/cell_store.h"
+#include "ap/replica/key_schedule.h"
+#include "ap/replica/replica_io.h"
+#include "ap/replica/user_rows.h"
+
+namespace capstan::ap {
+
+// Visits the stored keys in [from, to) until `visit` returns false. An empty `to` is no bound. The
+// visitor may read keys, and must change none.
+void each_stored_key(const Table& table, ByteView from, ByteView to,
+                     const std::function<bool(const StoredKey&)>& visit);
+
+// Whether a replica that stores keys has used the table.
+bool stores_keys(const Table& table);
+
+class KeyStore {
+ public:
+  // The first two count the existing keys of clients, as their stored heads show them.
+  struct Totals {
+    std::uint64_t keys = 0, expiring = 0;
+    std::uint64_t with_garbage = 0;
+    std::array<std::uint64_t, kBuckets> with_garbage_in = {};
+  };
+
+  KeyStore(const ReplicaOptions& options, Table& table, Journal& journal, const CausalState& causal,
+           CellStore& cells)
+      : is_active_(options.stores_keys || stores_keys(table)),
+        table_(table),
+        journal_(journal),
+        causal_(causal),
+        cells_(cells) {}
+
+  bool is_active() const { return is_active_; }
+  // Whether a name in the change index or in a listing is a key. Users and roles are always rows.
+  bool holds(ByteView name) const { return is_active() && !is_about_users(name); }
+
+  void restore(const SavedState& state);
+  void save();
+
+  // The result is valid until the key is changed.
+  std::shared_ptr<const StoredKey> read(ByteView key) const { return open(key); }
+  // Releases the pages that reads have loaded.
+  void close_all();
+  KeyClock clock() const {
+    return {causal_.time().now / kMillisecond, causal_.time().earliest / kMillisecond};
+  }
+
+  // A trial write changes only what a later read of the same request can see.
+  void set_trial(bool is_trial);
+
+  const Table& table() const { return table_; }
+  const Totals& totals() const { return totals_; }
+  bool has_deadlines_or_markers() const;
+  KeySchedule& schedule() { return schedule_; }
+  const KeySchedule& schedule() const { return schedule_; }
+  // The latest timestamp of a register that has been collected since the last call.
+  Stamp take_collected() { return std::exchange(collected_, {}); }
+
+ private:
+  friend class KeyEdit;
+
+  std::shared_ptr<StoredKey> open(ByteView key) const;
+
+  const bool is_active_;
+  Table& table_;
+  Journal& journal_;
+  const CausalState& causal_;
+  CellStore& cells_;
+  KeySchedule schedule_{table_};
+  Totals totals_;
+  Stamp collected_;
+  bool is_trial_ = false;
+  mutable std::vector<std::shared_ptr<StoredKey>> open_;
+};
+
+}  // namespace capstan::ap

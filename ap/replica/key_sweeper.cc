@@ -1,0 +1,119 @@
+#include "ap/replica/key_sweeper.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "ap/key/mutants.h"
+
+namespace capstan::ap {
+namespace {
+
+constexpr std::size_t kCellsPerKey = 4;  // the cost of opening and saving it
+// A member that is not the first writes only if that one has not done so by a timed visit.
+constexpr std::int64_t kStandbyMs = 5000;
+
+}  // namespace
+
+bool KeySweeper::expire(std::int64_t upto, std::int64_t complete_until, Revision revision) {
+  constexpr std::size_t kKeysMin = 64, kKeysMax = kCellsPerCall / kCellsPerKey;
+  const std::size_t allowed = std::min(kKeysMin + (revision.value - expired_at_.value), kKeysMax);
+  const std::vector<std::string> due = keys_.schedule().due(upto, allowed);
+  expired_at_ = revision;
+  if (due.empty()) return false;
+  const VersionVector stable = stability_.stable();
+  for (const std::string& key : due) {
+    bool is_final = false;
+    {
+      const KeyHead& head = keys_.read(key)->head();
+      const auto is_reported = [&](const KeyTtl& ttl) { return ttl.deadline <= complete_until; };
+      is_final = (stable.covers(head.seen()) && std::ranges::all_of(head.ttls(), is_reported)) ||
+                 key_mutants::expiry_always_final;
+    }
+    if (editor_.expire(key, is_final)) expired_at_ = next(expired_at_);
+    writer_.close_batch_if_large();
+  }
+  return due.size() == allowed;
+}
+
+bool KeySweeper::collect(const Permissions& may) {
+  std::vector<KeySchedule::Visit> visits;
+  constexpr std::size_t kVisitsMax = kCellsPerCall / kCellsPerKey;
+  keys_.schedule().stable_visits(may.stable, kVisitsMax / 2, visits);
+  const bool has_more_stable = visits.size() == kVisitsMax / 2;
+  if (may.may_free) keys_.schedule().timed_visits(keys_.clock().now, kVisitsMax, visits);
+  std::ranges::stable_partition(visits, [&](const auto& one) { return one.row == progress_.row; });
+  std::size_t left = kCellsPerCall;
+  for (const KeySchedule::Visit& one : visits) {
+    if (left == 0 || !visit(one, may, left)) break;
+    writer_.close_batch_if_large();
+  }
+  stability_.raise_forgotten(keys_.take_collected());
+  return left == 0 || has_more_stable || visits.size() == kVisitsMax;
+}
+
+bool KeySweeper::visit(const KeySchedule::Visit& visit, const Permissions& may, std::size_t& left) {
+  if (progress_.row != visit.row) progress_ = {visit.row};
+  KeyEdit edit(keys_, visit.key, {KeyEdit::Source::kUpkeep});
+  StoredKey& key = edit.key();
+  KeyNotes& notes = key.notes();
+  ReplicatedKey::Sweep& sweep = progress_.sweep;
+  const bool is_small = key.cells().is_one_page();
+  sweep.cells_per_step = is_small ? SIZE_MAX : left;
+  left -= is_small ? std::min(left, kCellsPerKey) : left;
+  if (key.is_empty()) {
+    keys_.schedule().finish(visit);
+    return true;
+  }
+  // The values of a stable delete leave with their cells.
+  const bool is_stable = may.stable.covers(key.head().seen());
+  const bool frees = visit.is_timed && notes.has_hidden_values && !progress_.has_freed &&
+                     (is_small || progress_.hidden || !is_stable ||
+                      key.head().cleared() != key.head().hidden_prefix());
+  if (frees) {
+    if (!progress_.hidden) progress_.hidden = key.head().hidden_prefix();
+    key.rules().free_values(sweep);
+    progress_.has_freed = !sweep.next;
+    if (progress_.has_freed)
+      notes.has_hidden_values = progress_.hidden != key.head().hidden_prefix();
+    if (!is_small) {
+      edit.commit();
+      return false;
+    }
+  }
+  const bool is_due = may.is_first || (visit.is_timed && notes.awaits_first_member);
+  const Dot dot = may.may_write && is_due ? causal_.next_dot() : Dot();
+  const bool needs_write = key.rules().collect(may.stable, dot, sweep);
+  if (needs_write && dot) editor_.publish(edit, {}, true);
+  const bool is_complete = !sweep.next;
+  if (is_complete) {
+    keys_.schedule().finish(visit);
+    (visit.is_timed ? notes.awaits_time : notes.awaits_write) = false;
+    if (!key.is_empty()) schedule_next(key, may, needs_write && !dot);
+    progress_ = {};
+  }
+  edit.commit();
+  return is_complete;
+}
+
+void KeySweeper::schedule_next(StoredKey& key, const Permissions& may, bool needs_write) {
+  KeyNotes& notes = key.notes();
+  const KeyHead& head = key.head();
+  notes.awaits_first_member = needs_write;
+  const bool is_unverified = head.visible() != head.retained();
+  if (needs_write || is_unverified ||
+      (notes.has_hidden_values && !may.stable.covers(head.seen()))) {
+    if (!std::exchange(notes.awaits_time, true)) {
+      keys_.schedule().visit_at(key.name(), keys_.clock().now + kStandbyMs);
+    }
+    return;
+  }
+  // The last writes to a busy key are never stable, so it waits for those of its snapshot.
+  const std::optional<KeyUpkeep::Snapshot>& snapshot = key.upkeep().snapshot;
+  VersionVector awaited = snapshot ? snapshot->seen : head.seen();
+  awaited.remove(may.stable);
+  if (awaited.empty() || std::exchange(notes.awaits_write, true)) return;
+  const auto& [actor, last] = awaited.entries().front();
+  keys_.schedule().visit_after(key.name(), {actor, last});
+}
+
+}  // namespace capstan::ap

@@ -1,0 +1,65 @@
+// The background work on AP keys: it writes the expiries that are due, frees hidden values and
+// collects garbage. None of it changes a read (law 3 in crdt/key/key.h), so the caller decides only
+// by cost when it runs.
+//
+//     deadline ─► expiry ─► 250 ms ─► values freed ─► stable ─► delete ─► stable ─► cells removed
+//
+// While all members report, the expiry is a delete at once, and one visit removes the key.
+//
+// All state that a restart needs is in ap/replica/key_schedule.h.
+#pragma once
+
+#include <cstddef>
+#include <optional>
+#include <string>
+
+#include "ap/replica/key_editor.h"
+#include "ap/replica/stability.h"
+
+namespace capstan::ap {
+
+class KeySweeper {
+ public:
+  // The cells of one call, which take a few milliseconds.
+  static constexpr std::size_t kCellsPerCall = 2048;
+
+  struct Permissions {
+    VersionVector stable;  // empty while garbage must stay
+    bool may_free = true;  // false while a staged sync relies on the values
+    bool may_write = true;
+    bool is_first = true;  // the other members leave the writes to the first one for a while
+  };
+
+  KeySweeper(const CausalState& causal, KeyStore& keys, Stability& stability, LocalWriter& writer,
+             KeyEditor& editor)
+      : causal_(causal), keys_(keys), stability_(stability), writer_(writer), editor_(editor) {}
+
+  // Expires some keys whose deadline is not later than `upto`, in ms. No write before
+  // `complete_until` is missing here. The number of keys grows with the writes since the last call,
+  // which `revision` counts. Both functions return whether more work may be due.
+  bool expire(std::int64_t upto, std::int64_t complete_until, Revision revision);
+  bool collect(const Permissions& may);
+
+ private:
+  // A visit of a large key takes several calls.
+  struct Progress {
+    std::string row;
+    std::optional<VersionVector> hidden = {};  // when the pass that frees values began
+    bool has_freed = false;
+    ReplicatedKey::Sweep sweep = {};
+  };
+
+  // Returns false if the visit needs another call.
+  bool visit(const KeySchedule::Visit& visit, const Permissions& may, std::size_t& left);
+  void schedule_next(StoredKey& key, const Permissions& may, bool needs_write);
+
+  const CausalState& causal_;
+  KeyStore& keys_;
+  Stability& stability_;
+  LocalWriter& writer_;
+  KeyEditor& editor_;
+  Progress progress_;
+  Revision expired_at_;
+};
+
+}  // namespace capstan::ap

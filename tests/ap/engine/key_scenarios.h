@@ -1,0 +1,59 @@
+// Directed histories of engines that store whole keys. Each returns its first wrong read.
+#pragma once
+
+#include <cstddef>
+#include <string>
+
+#include "tests/ap/engine/redis_text.h"
+#include "tests/ap/engine/renewal_scenarios.h"
+
+namespace capstan::ap::test {
+
+// A delete changes only the head of a sorted set that is large enough for a score tree.
+inline std::string delete_spares_part_of_sorted_set() {
+  EngineWorld world(3);
+  for (int i = 0; i < 100; ++i) {
+    redis(world, 0, "zadd z " + std::to_string(2 * i) + " old" + std::to_string(i));
+  }
+  world.run(kSecondTicks);
+  world.cut({{0}, {1, 2}});
+  redis(world, 0, "del z");
+  for (int i = 0; i < 200; ++i) {
+    redis(world, 1, "zadd z " + std::to_string(2 * i + 1) + " new" + std::to_string(i));
+  }
+  return expect_everywhere(world, "zcard z; zrange z 0 1; zrank z new150; zcount z 0 10",
+                           "200; new0 new1; 150; 5");
+}
+
+// An increment of node 0 reaches node 1 just after the deadline of a concurrent TTL. Node 1
+// therefore writes the expiry during the merge. It then crashes after each record of its WAL.
+inline std::string crash_follows_expiry_in_merge() {
+  for (std::size_t kept = 0;; ++kept) {
+    EngineWorld world(3);
+    redis(world, 0, "hincrby h n 10");
+    world.run(3 * kSecondTicks);
+    world.hold_checkpoints(1, true);
+    redis(world, 1, "pexpire h 5");
+    redis(world, 0, "hincrby h n 1");
+    const auto before = world.back_up(1);
+    world.run(1);
+    world.cut({{1}, {0, 2}});
+    world.run(1);
+    REQUIRE(own_writes(world, 1) == 2);
+
+    world.crash(1);
+    auto& log = world.store(1).disk->log.records;
+    const bool is_complete = before.log.size() + kept == log.size();
+    log.resize(before.log.size() + kept);
+    world.start(1);
+    world.run(3 * kSecondTicks);
+    const std::string got = redis(world, 1, "hget h n");
+    if (got != (is_complete ? "1" : "nil")) {
+      return "node 1 reads " + got + " after " + std::to_string(kept) + " records";
+    }
+    std::string wrong = expect_everywhere(world, "hget h n", "1");
+    if (!wrong.empty() || is_complete) return wrong;
+  }
+}
+
+}  // namespace capstan::ap::test

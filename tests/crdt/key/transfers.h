@@ -1,0 +1,55 @@
+// Directed transfers of one key that the model's instant syncs cannot express. Each returns what
+// went wrong, or nothing.
+#pragma once
+
+#include <initializer_list>
+#include <string>
+
+#include "tests/crdt/key/memory_key.h"
+
+namespace capstan::key_test {
+
+inline VersionVector vector_of(std::initializer_list<Dot> dots) {
+  VersionVector vector;
+  for (const Dot& dot : dots) vector.raise(dot.actor, dot.sequence);
+  return vector;
+}
+
+// A sync stages an expiry, and the receiver increments the same counter before it merges that.
+inline std::string increment_follows_reserved_expiry() {
+  const Actor a{{1}, 1}, b{{2}, 1};
+  const KeyClock late{.now = 20, .earliest = 20};
+  MemoryKey ours;
+  KeyCommand(ours.open(), {{1}, {a, {1}}}).add("n", 10);
+  MemoryKey theirs = ours;
+  KeyCommand(theirs.open(), {{2}, {b, {1}}}).renew(10);
+  theirs.open().settle({b, {2}}, late);
+
+  const VersionVector asked = vector_of({{a, {1}}}), they_saw = vector_of({{a, {1}}, {b, {2}}});
+  const KeyState delta = theirs.delta_for(asked);
+  if (!ours.open().reserve({delta, they_saw, asked})) return "the delta is refused";
+  KeyCommand(ours.open(), {{3}, {a, {2}}}).add("n", 1);
+  if (!ours.open().receive({delta, they_saw, vector_of({{a, {2}}})}, {a, {3}}, late)) {
+    return "a reserved delta is refused";
+  }
+  return ours.view(late).read("n").sum == Amount(1) ? "" : "the expired increment is counted";
+}
+
+// A repair repeats the removal of the first of two increments. The peer's vector covers both.
+inline std::string repair_reaches_peer() {
+  const Actor writer{{1}, 1}, repairer{{2}, 1};
+  MemoryKey ours;
+  KeyCommand(ours.open(), {{1}, {writer, {1}}}).add("n", 10);
+  KeyCommand(ours.open(), {{2}, {writer, {2}}}).add("n", 1);
+  MemoryKey theirs = ours;
+
+  KeySlot slot = *ours.state.cells.get("n").find(writer);
+  slot.removed = {1};
+  slot.totals = {{{1}, 10}, {{2}, 11}};
+  KeyCommand(ours.open(), {{3}, {repairer, {1}}}).join_slot("n", slot);
+  const VersionVector asked = vector_of({{writer, {2}}});
+  theirs.open().join({ours.delta_for(asked), vector_of({{writer, {2}}, {repairer, {1}}}), asked});
+  return theirs.view({}).read("n").sum == Amount(1) ? "" : "the peer lacks the repair";
+}
+
+}  // namespace capstan::key_test
