@@ -186,13 +186,6 @@ foreach(source IN LISTS sources)
   capstan_doctest_suite(${source})
 endforeach()
 
-# The engine's tests again, with each key stored as one CRDT. The suite `rows` describes only the
-# other layout.
-capstan_suite(ap/engine/as_keys LABELS unit SECONDS 40
-  COMMAND env CAPSTAN_TEST_KEY_LAYOUT=1 CAPSTAN_SHARE=20 ${CMAKE_CROSSCOMPILING_EMULATOR}
-    $<TARGET_FILE:ap_tests> --source-file=*tests/ap/engine/* --source-file-exclude=*key_layout*
-    --test-suite-exclude=rows)
-
 # ---- Fuzzers
 
 # An input may take 5 s and allocate 64 MiB at a time. The process limit leaves room for ASan's
@@ -354,10 +347,22 @@ endforeach()
 
 # ---- Simulations and mutants
 
+# The engine's tests again, with each key stored as one CRDT. The suite `rows` describes only the
+# other layout.
+capstan_suite(ap/engine/as_keys LABELS unit SECONDS 40
+  COMMAND env CAPSTAN_TEST_KEY_LAYOUT=1 CAPSTAN_SHARE=20 ${CMAKE_CROSSCOMPILING_EMULATOR}
+    $<TARGET_FILE:ap_tests> --source-file=*tests/ap/engine/* --source-file-exclude=*key_layout*
+    --test-suite-exclude=rows)
+capstan_suite(laws/as_keys LABELS unit SECONDS 20
+  COMMAND env CAPSTAN_TEST_KEY_LAYOUT=1 CAPSTAN_SHARE=20 ${CMAKE_CROSSCOMPILING_EMULATOR}
+    $<TARGET_FILE:laws_tests> --source-file-exclude=*key_test*)
+
 capstan_suite(sim/cp_30 LABELS simulation fast SECONDS 3 EXIT_CODE
   COMMAND $<TARGET_FILE:sim> --mode=cp --seed=20001 --count=30 --jobs=1)
 capstan_suite(sim/ap_200 LABELS simulation fast SECONDS 20 EXIT_CODE
   COMMAND $<TARGET_FILE:sim> --mode=ap --seed=1 --count=200 --jobs=1)
+capstan_suite(sim/ap_keys_100 LABELS simulation fast SECONDS 10 EXIT_CODE
+  COMMAND $<TARGET_FILE:sim> --mode=ap --with=key_layout --seed=1 --count=100 --jobs=1)
 capstan_suite(sim/cp_1000 LABELS simulation long SECONDS 100 EXIT_CODE
   COMMAND $<TARGET_FILE:sim> --mode=cp --seed=20001 --count=1000 --jobs=${cores})
 capstan_suite(sim/ap_10000 LABELS simulation long SECONDS 600 EXIT_CODE

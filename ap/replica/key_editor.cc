@@ -47,7 +47,9 @@ Dot KeyEditor::clear(ByteView key) {
     if (deleted.contains(stored->cells().summary().live)) return {};
   }
   command_for(key).clear();
-  return wrote({}, 0);
+  const Dot dot = wrote({}, 0);
+  write_->bytes = 0;  // a split must not separate it from the first new element
+  return dot;
 }
 
 Dot KeyEditor::put(ByteView key, ByteView element, std::string value) {
@@ -68,7 +70,7 @@ Dot KeyEditor::remove(ByteView key, ByteView element) {
 
 // The deadline may have passed already, so a further change must begin with the expiry.
 Dot KeyEditor::renew(ByteView key, std::int64_t deadline, std::int64_t lease) {
-  command_for(key).renew(deadline, lease);
+  (is_writing(key) ? write_->command : command_for(key)).renew(deadline, lease);
   const Dot dot = wrote({}, 0);
   finish();
   return dot;

@@ -49,7 +49,7 @@ void note_merged_deletes(Books& books, const StoredKey& key, const KeyArrival& a
   for (const auto& [element, theirs] : arrival.state.cells) {
     const Dot& write = theirs.reg.tag.dot;
     if (theirs.reg.deletes && !arrival.we_saw.covers(write) &&
-        key.cells().get(element).reg.tag.dot != write && !books.log().lists(write)) {
+        key.cells().get(element).reg.tag.dot != write && key.cells().get(element).reg.deletes) {
       books.merged(write);
     }
   }
@@ -108,7 +108,10 @@ void KeyLedger::replaced(const KeyPages::Replaced& old, const KeyCell& cell,
       note_hidden(reg.tag.dot);
     } else if (was_seen(reg.tag.dot)) {
       books_.superseded(reg.tag.dot);
-    } else if (reg.deletes && (cell.reg.deletes || !before_.contains(reg.tag.dot))) {
+    } else if (reg.deletes && !before_.contains(reg.tag.dot)) {
+      // The tombstone was waiting for its collection, so no conflict is reported.
+      books_.collected(row_at(key_.name(), old.element), reg.tag);
+    } else if (reg.deletes && cell.reg.deletes && !saw->covers(reg.tag.dot)) {
       books_.merged(reg.tag.dot);
     }
   }

@@ -17,8 +17,7 @@ void each_fate(const StoredKey& key, const std::function<void(const Dot&, WriteF
 // Enters a write that leaves no register to tell its status, such as an EXPIRE or an increment.
 void note_write(Books& books, const Dot& write, const KeyState& delta);
 
-// Enters the arrived deletes that the merge has dropped without a conflict. Call it after
-// log_loss().
+// Enters the arrived deletes that have lost to another delete in the merge.
 void note_merged_deletes(Books& books, const StoredKey& key, const KeyArrival& arrival);
 
 // The entry of ap/replica/collected_deletes.h for the hidden registers of a key. They have won over

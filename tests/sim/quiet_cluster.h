@@ -12,6 +12,7 @@
 #include "cp/engine/engine.h"
 #include "node/machine/machine.h"
 #include "tests/sim/cluster.h"
+#include "tests/support/key_layout.h"
 
 namespace capstan::sim {
 
@@ -94,6 +95,7 @@ class QuietCluster {
     options.mode = mode;
     options.nodes = nodes;
     options.keyspaces = true;
+    options.key_layout = capstan::test::KeyLayout::is_selected();
     options.checkpoint_interval = kSecond;
     return options;
   }

@@ -1,6 +1,5 @@
 #include "tests/ap/engine/engine_world.h"
 
-#include <cstdlib>
 #include <utility>
 
 #include "ap/replica/refill.h"
@@ -31,10 +30,6 @@ struct EngineWorld::Node final : Sender {
   sim::MemoryStore store;
   std::unique_ptr<Engine> engine;
 };
-
-bool KeyLayout::is_selected() {
-  return instances_ > 0 || std::getenv("CAPSTAN_TEST_KEY_LAYOUT") != nullptr;
-}
 
 EngineWorld::EngineWorld(std::size_t nodes, Durability durability, std::size_t memtable_bytes_max)
     : durability_(durability), memtable_bytes_max_(memtable_bytes_max), first_(nodes) {

@@ -15,25 +15,13 @@
 #include "core/storage/memory_base.h"
 #include "core/util/random.h"
 #include "sim/memory_store.h"
+#include "tests/support/key_layout.h"
 
 namespace capstan::ap::test {
 
 inline constexpr int kSecondTicks = 100;
 
-// Sets EngineConfig::stores_keys in the worlds that are created during its lifetime.
-// CAPSTAN_TEST_KEY_LAYOUT=1 does so for a whole run.
-class KeyLayout {
- public:
-  KeyLayout() { ++instances_; }
-  ~KeyLayout() { --instances_; }
-  KeyLayout(const KeyLayout&) = delete;
-  KeyLayout& operator=(const KeyLayout&) = delete;
-
-  static bool is_selected();
-
- private:
-  static inline int instances_ = 0;
-};
+using capstan::test::KeyLayout;
 
 class EngineWorld {
  public:

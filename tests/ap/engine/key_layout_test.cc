@@ -182,6 +182,16 @@ TEST_CASE_FIXTURE(KeyLayout,
   CHECK(delete_spares_part_of_sorted_set() == "");
 }
 
+TEST_CASE_FIXTURE(KeyLayout, "ap keys: a replacement with a TTL is one write, whatever its size") {
+  EngineWorld world(1);
+  redis(world, 0, "sadd k m");
+  for (const std::size_t bytes : {1uz, kSyncSliceBytes + 1}) {
+    const std::uint64_t before = own_writes(world, 0);
+    REQUIRE(redis(world, 0, "set k " + std::string(bytes, 'v') + " ex 100") == "OK");
+    CHECK(own_writes(world, 0) == before + 1);
+  }
+}
+
 TEST_CASE_FIXTURE(KeyLayout, "ap keys: a merge and its expiry are replayed together") {
   CHECK(crash_follows_expiry_in_merge() == "");
 }
