@@ -250,8 +250,9 @@ KeyEditor& KeyData::editor() {
 
 void KeyData::put(const std::string& name, std::string value) {
   const auto [key, element] = place_of(name);
-  wrote(is_lease(name) ? editor().add(key, element + value, 0, CounterKind::kInteger)
-                       : editor().put(key, element, std::move(value)));
+  const Dot dot = is_lease(name) ? editor().add(key, element + value, 0, CounterKind::kInteger)
+                                 : editor().put(key, element, std::move(value));
+  wrote(dot);
 }
 
 void KeyData::add(const std::string& name, std::int64_t by) {

@@ -33,8 +33,9 @@ std::vector<std::string> sort_keys_of(const KeyPages& cells, const DotSpans& vis
   std::vector<std::string> keys;
   cells.each({&kMemberInitial, 1}, visible, [&](ByteView element, const KeyCell& cell) {
     std::optional<std::string> key = sort_key_of(element, cell, visible);
-    if (key) keys.push_back(*std::move(key));
-    return key.has_value();
+    if (!key) return false;
+    keys.push_back(*std::move(key));
+    return true;
   });
   std::ranges::sort(keys);
   return keys;

@@ -13,6 +13,7 @@
 #include "ap/wire/mutants.h"
 #include "core/util/check.h"
 #include "core/util/coding.h"
+#include "datatypes/element.h"
 
 namespace capstan::ap {
 namespace {
