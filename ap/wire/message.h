@@ -112,8 +112,8 @@ struct Beat {
   Stamp forgotten;  // of the latest delete whose tombstone is gone at the sender
   Actor you;        // whom the receiver writes as, as far as the sender has heard
   bool exposed = false;  // its life may have forgotten deletes that it once agreed to
-  bool keeps_back =
-      false;  // it will write anew what only its damaged copy had (ap/replica/refill.h)
+  // The sender has salvaged writes to restore (ap/replica/refill.h).
+  bool keeps_back = false;
   std::uint64_t group = 0;  // hash of who belongs, as the sender durably knows (ap/wire/group.h)
   std::uint64_t past_lives = 0;  // name of those it durably knows (ap/replica/past_lives.h)
   bool names_more = false;       // and that name stands for the rest of `vector`
