@@ -39,7 +39,7 @@ struct StoreImport {
 struct ImportState {
   VersionVector held, replicated;
   std::uint64_t conflicts = 0;
-  bool pending = false;
+  bool pending = false, stores_keys = false;
 };
 
 // Repeats `done` until it holds or the time is up.
@@ -62,8 +62,9 @@ class StoreImporter {
     has_ended_ = std::ranges::count(rules_, epoch_, &KeyspaceRule::epoch) == 0;
     const bool has_target = send({});
     if (!has_target && (!has_ended_ || exit_)) return failed(refusal_);
+    const ap::ImportSource::Target target{state_.held, state_.stores_keys};
     const auto source = ap::ImportSource::open(
-        rows, has_target ? std::optional(state_.held) : std::nullopt,
+        rows, has_target ? std::optional(target) : std::nullopt,
         [this](const std::string& key) { return epoch_of(key) != epoch_; },
         [&](std::vector<std::vector<ap::Loss>>& renewed) {
           if (!has_target || exit_) return renewed.clear();
@@ -194,7 +195,7 @@ class StoreImporter {
     }
     Reader held(result->held), replicated(result->replicated);
     state_ = {ap::read_vector(held), ap::read_vector(replicated), result->conflicts,
-              result->pending};
+              result->pending, result->stores_keys};
     return true;
   }
 

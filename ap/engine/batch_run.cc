@@ -12,6 +12,7 @@ BatchRun::BatchRun(Engine& engine, const Caller& caller, ConsistencyLevel read)
     : state_(*engine.state_),
       available_(state_.jobs.idle() && !state_.held.holds_connection_of(caller) &&
                  (!state_.replica.is_publishing() || mutants::batch_during_sync) &&
+                 !state_.replica.key_store().has_rows() &&
                  (read <= ConsistencyLevel::kLocal || state_.replica.marks().awaited().empty()) &&
                  state_.access.knows_users() && !state_.access.refusal(false)) {}
 

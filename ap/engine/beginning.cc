@@ -14,19 +14,12 @@ constexpr ByteView kBeganName = "ap.b";          // in Space::kMeta
 constexpr std::size_t kLittleBytes = 64u << 10;  // less is left to the last checkpoint
 constexpr std::size_t kAheadBytes = 16u << 20;   // may wait for the disk
 
-ReplicaOptions options_for_seeding(const EngineConfig& config) {
-  ReplicaOptions options;
-  options.stores_keys = config.stores_keys;
-  return options;
-}
-
 }  // namespace
 
 Beginning::Beginning(const EngineConfig& config, std::uint64_t group, Base& base, Disk& disk)
-    : origin_{{group | 1}, 0},
-      disk_(disk),
-      table_(base, config.base_failed),
-      replica_(options_for_seeding(config), table_) {
+    : origin_{{group | 1}, 0}, disk_(disk), table_(base, config.base_failed), replica_({}, table_) {
+  if (config.stores_keys && config.cluster_version() >= ClusterVersion::k5)
+    replica_.begin_as_keys();
   // With nothing staged: nothing takes its place.
   disk_.install([this, alive = alive_] {
     if (*alive) clearing_ = false;

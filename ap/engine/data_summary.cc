@@ -1,6 +1,7 @@
 #include "ap/engine/data_summary.h"
 
 #include <algorithm>
+#include <utility>
 
 #include "datatypes/databases.h"
 #include "datatypes/element.h"
@@ -12,7 +13,8 @@ void DataSummary::update(const Replica& replica, const Table& table, const Recla
   digest = replica.digest();
   tombstones = replica.tombstones();
   table_bytes = table.bytes();
-  if (revision == replica.revision()) return;
+  const bool had_rows = std::exchange(has_rows, replica.key_store().has_rows());
+  if (revision == replica.revision() && !had_rows) return;
   revision = replica.revision();
   stored_keys = replica.keys() + collections(table);
   stored_databases = database_sizes(table);

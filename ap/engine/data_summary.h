@@ -28,6 +28,7 @@ struct DataSummary {
   std::uint64_t expiring_keys = 0;  // needs a scan, so update() leaves it to the caller
   std::uint64_t tombstones = 0;
   std::size_t table_bytes = 0;
+  bool has_rows = false;  // their conversion changes the counts, and takes no revision
 };
 
 }  // namespace capstan::ap

@@ -138,7 +138,8 @@ void Engine::State::tick() {
     }
     finish_merge();
     end_keys();
-    if (may_build_indexes(config, table)) rank_indexes.step(config.cluster_version());
+    if (!replica.stores_keys() && may_build_indexes(config, table))
+      rank_indexes.step(config.cluster_version());
   });
   ended ? finish_tick() : jobs.then([this] { finish_tick(); });
 }
@@ -206,7 +207,7 @@ void Engine::State::end_keys() {
   if (!sweep() || served_ticks % (kSecond / kTick) != 0) return;
   summary.expiring_keys = replica.expiring_keys();
   reclaimer.resume();
-  if (present.front().id != config.self) return;
+  if (present.front().id != config.self || replica.is_converting()) return;
   replica.stores_keys() ? markers.advance() : requests.forget_lasting();
 }
 
@@ -223,6 +224,7 @@ bool Engine::State::sweep() {
        .all_reachable = membership.all_reachable(),
        .may_be_tentative = config.cluster_version() >= ClusterVersion::k4 &&
                            !replica.has_staged_sync() && !mutants::expiry_awaits_all});
+  if (convert()) next_sweep = clock.now().monotonic + kMillisecond;
   const bool may_write = stop == Stop::kNo && may_reclaim() && checkpointer.has_room();
   if (!may_write && !replica.stores_keys()) return false;
   const auto rank = static_cast<std::size_t>(
@@ -248,6 +250,15 @@ bool Engine::State::sweep() {
   reclaimer.finalize(delay);
   if (reclaimer.is_exhausted()) next_sweep = clock.now().monotonic + kBacklogInterval;
   return prepared;
+}
+
+// A conversion changes no read, so a mode switch does not pause it. Its peers may wait for it.
+bool Engine::State::convert() {
+  if (stop != Stop::kNo || !checkpointer.has_room() || wal.pressure().congested()) return false;
+  const bool stored_keys = replica.stores_keys();
+  const bool has_more = replica.convert(disk.deletes_allowed());
+  if (replica.stores_keys() != stored_keys) reclaimer.forget_all();
+  return has_more;
 }
 
 // Returns whether more work may be due.
@@ -564,13 +575,14 @@ const VersionVector& Engine::durable_vector() const { return state_->replica.dur
 const VersionVector& Engine::vector() const { return state_->replica.vector(); }
 bool Engine::expires() const {
   const Replica& replica = state_->replica;
-  return replica.moments().any() || replica.key_store().has_deadlines_or_markers();
+  return replica.moments().any() || replica.is_converting() ||
+         replica.key_store().has_deadlines_or_markers();
 }
 
 Engine::Fingerprint Engine::fingerprint() const {
   const Replica& replica = state_->replica;
-  // Unsent answers are writes of this actor that no vector covers yet.
-  const Actor actor = replica.marks().unsent().empty() ? Actor() : replica.actor();
+  // No vector covers the writes that this actor owes.
+  const Actor actor = replica.owes_writes() ? replica.actor() : Actor();
   return {.vector = replica.vector(),
           .digest = replica.digest(),
           .ahead_hash = replica.ahead_hash() + actor.node.value + actor.incarnation,

@@ -338,7 +338,7 @@ bool Engine::State::awaits_contents(const Request& request) const {
 
 // A write reads no row if the disk refuses it, or if it repeats an applied request.
 bool Engine::State::awaits_merge(const Request& request) {
-  if (!replica.is_publishing() || access.refusal(false)) return false;
+  if (!(replica.is_publishing() || replica.is_converting()) || access.refusal(false)) return false;
   const RequestBody& body = request.body;
   const bool is_decided = is_write(body) && is_done_once(body) &&
                           (disk_refusal(body) || request_ids.find(request.request_id));
@@ -364,10 +364,13 @@ std::optional<Refusal> Engine::State::merge_refusal(const Request& request) {
 // Permissions come first: a write can depend on a revocation that preceded it.
 bool Engine::State::reads_staged_rows(const RequestBody& body) {
   bool current = true;
-  const auto check = [&](const KeyBounds& bounds) { current &= replica.is_current(bounds); };
+  const auto check = [&](const KeyBounds& bounds) {
+    current &= replica.is_current(bounds) && replica.is_converted(bounds);
+  };
   const auto check_key = [&](ByteView key) { check(KeyBounds(KeyRange{std::string(key), {}})); };
   check_key(SyncStage::kUsersKey);
-  const std::optional<KeyBounds> page = scan_page_bounds(replica, table, body);
+  const std::optional<KeyBounds> page =
+      replica.is_publishing() ? scan_page_bounds(replica, table, body) : std::nullopt;
   page ? check(*page) : each_named_range(body, check);
   if (uses_lease(body)) check_key(SyncStage::kLeasesKey);
   if (uses_unnamed_keys(body)) check(KeyBounds::between({}, {}));

@@ -35,8 +35,8 @@ std::size_t record_misrouted(Replica& replica, const std::string& name, const Ce
              taken_along.covers(later.dot()) && !mutants::salvaged_slot_misrouted;
     };
     const auto has_repaired_it = [&](const KeyHead::Writer& later) {
-      return later.actor.node == dot.actor.node && dot.actor < later.actor && later.repaired &&
-             taken_along.covers({later.actor, later.repaired});
+      return later.actor.node == dot.actor.node && dot.actor < later.actor &&
+             later.repaired > later.converted && taken_along.covers({later.actor, later.repaired});
     };
     const auto is_carried = [&] {
       if (!replica.stores_keys()) return std::ranges::any_of(cell.counter.slots(), has_carried_it);

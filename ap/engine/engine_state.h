@@ -78,6 +78,7 @@ struct Engine::State {
   bool may_reclaim() const;
   void end_keys();
   bool sweep();
+  bool convert();
   bool sweep_keys(Micros upto, std::size_t rank, bool may_write);
   void advance_publication();
   void finish_merge();

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "ap/legacy/conversion.h"
 #include "ap/replica/cell.h"
 #include "ap/replica/conflict_log.h"
 #include "ap/replica/key_store.h"
@@ -26,9 +27,19 @@ bool send_chunk(const std::string& chunk, ImportRequest& request, const ImportSo
   return true;
 }
 
+// The importing replica passes a key that it has got from rows on whole, because no replica will
+// publish that conversion.
+KeyHead imported_head(const StoredKey& key) {
+  KeyHead head = key.head();
+  for (const KeyHead::Writer& one : key.head().writers()) {
+    if (key.notes().has_old_rows) head.record_repair({one.actor, one.last});
+  }
+  return head;
+}
+
 }  // namespace
 
-Result<ImportSource> ImportSource::open(const BaseView& store, std::optional<VersionVector> held,
+Result<ImportSource> ImportSource::open(const BaseView& store, const std::optional<Target>& target,
                                         const KeyTest& has_moved, const LostFilter& keep_lost) {
   SavedState state;
   Status read = store.scan(Space::kMeta, kStateName, [&](ByteView name, ByteView value) {
@@ -36,23 +47,25 @@ Result<ImportSource> ImportSource::open(const BaseView& store, std::optional<Ver
     return false;
   });
   if (!read) return std::unexpected(read.error());
-  if (!held) held = state.trimmed;
+  const auto [held, as_keys] = target.value_or(Target{state.trimmed});
   ImportSource source(store, state);
   // The store has garbage-collected its trimmed deletes, and holds only a part of a sync that it
   // was merging.
   source.omitted_ = state.vector;
-  source.omitted_.meet(*held);
+  source.omitted_.meet(held);
   source.omitted_.join(state.trimmed);
   for (const auto& [bucket, vector] : state.ahead) source.omitted_.join(vector);
   const auto is_known = [&](const Dot& dot, bool = false) {
-    return held->covers(dot) || !state.vector.covers(dot);
+    return held.covers(dot) || !state.vector.covers(dot);
   };
   std::vector<std::string> moved_rows, expiry_rows;
   const ViewedBase base(store);
-  const Table table(base, [&read](const Error& error) { read = std::unexpected(error); });
+  Table table(base, [&read](const Error& error) { read = std::unexpected(error); });
   RowView view(table);
   const Table& rows = view.table();
-  source.stores_keys_ = stores_keys(table);
+  source.converts_ = as_keys && !stores_keys(table);
+  source.stores_keys_ = as_keys || stores_keys(table);
+  if (source.converts_) legacy::read_as_keys(table, state.vector);
   each_stored_key(table, {}, {}, [&](const StoredKey& key) {
     const auto is_missing = [&](const auto& one) { return !is_known({one.actor, one.last}); };
     const std::string name(key.name()), owner = key_of_row(name);
@@ -157,7 +170,8 @@ Status ImportSource::each_request(std::uint64_t session, const Send& send,
   put_vector(request.omitted, omitted_);
   Status keys_read;
   const ViewedBase base(*store_);
-  const Table table(base, [&](const Error& error) { keys_read = std::unexpected(error); });
+  Table table(base, [&](const Error& error) { keys_read = std::unexpected(error); });
+  if (converts_) legacy::read_as_keys(table, state_.vector);
   SyncSlice slice;
   slice.session = session;
   slice.vector = state_.vector;
@@ -180,12 +194,14 @@ Status ImportSource::each_request(std::uint64_t session, const Send& send,
     for (const std::string& row : rows_[bucket]) {
       if (bytes >= slice_bytes && !flush(bucket, true)) return {};
       if (stores_keys_ && !is_about_users(row)) {
-        const StoredKey key(KeyRows(table), row);
+        const std::unique_ptr<const StoredKey> key =
+            read_stored_key(KeyRows(std::as_const(table)), row);
+        const KeyHead head = imported_head(*key);
         for (KeyCursor cursor{true}; keys_read;) {
           CellState& item = slice.cells.emplace_back();
           item.key = row;
-          item.state = std::make_shared<KeyState>(
-              cursor.read(key.head(), key.cells(), {}, slice_bytes - bytes));
+          item.state =
+              std::make_shared<KeyState>(cursor.read(head, key->cells(), {}, slice_bytes - bytes));
           item.continues = cursor.next.has_value();
           bytes += bytes_of(item);
           if (!item.continues) break;

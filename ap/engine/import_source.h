@@ -27,13 +27,19 @@ namespace capstan::ap {
 
 class ImportSource {
  public:
-  // `store` must outlive the source. `held` is the version vector of the importing replica. Without
-  // one, every write is missing that is not known to have reached all members.
+  // The importing replica.
+  struct Target {
+    VersionVector held;
+    bool stores_keys = false;
+  };
+
+  // `store` must outlive the source. Without a target, every write is missing that is not known to
+  // have reached all members.
   // The writes to a key that `has_moved` to another store become entries of the conflict log.
   // So do the renewed contents that `keep_lost` leaves in its argument, which has one list per key.
   using LostFilter = std::function<void(std::vector<std::vector<Loss>>& keys)>;
   using KeyTest = std::function<bool(const std::string& key)>;
-  static Result<ImportSource> open(const BaseView& store, std::optional<VersionVector> held,
+  static Result<ImportSource> open(const BaseView& store, const std::optional<Target>& target,
                                    const KeyTest& has_moved = nullptr,
                                    const LostFilter& keep_lost = nullptr);
 
@@ -69,7 +75,7 @@ class ImportSource {
   std::vector<std::string> keys_, moved_keys_;
   std::vector<Loss> moved_;
   std::size_t moved_bytes_ = 0;
-  bool changes_users_ = false, stores_keys_ = false;
+  bool changes_users_ = false, stores_keys_ = false, converts_ = false;
 };
 
 }  // namespace capstan::ap

@@ -28,6 +28,7 @@ Reply Importer::receive(const ImportRequest& request) {
   VersionVector replicated = replica_.durable_vector();
   for (const auto& [id, peer] : replica_.peers().all()) replicated.meet(peer.claim.vector);
   ImportResult result{.conflicts = replica_.books().log().total()};
+  result.stores_keys = replica_.stores_keys();
   result.pending = !replica_.conflicts().is_durable();
   put_vector(result.held, replica_.durable_vector());
   put_vector(result.replicated, replicated);
@@ -77,11 +78,15 @@ std::optional<Refusal> Importer::check(const SyncSlice& slice, const ImportReque
                           "this node lacks writes that the import builds on. Wait until the "
                           "cluster has converged.");
   }
-  const auto fits = [this](const CellState& cell) {
-    return cell.state ? cell.state->is_whole && replica_.key_store().holds(cell.key)
-                      : !replica_.key_store().holds(cell.key);
-  };
-  if (!std::ranges::all_of(slice.cells, fits)) return import_malformed();
+  for (const CellState& cell : slice.cells) {
+    if (cell.state && (!cell.state->is_whole || is_about_users(cell.key)))
+      return import_malformed();
+    if (replica_.key_store().holds(cell.key) == (cell.state != nullptr)) continue;
+    return import_refusal(Reason::kStale,
+                          cell.state ? "the directory has cluster version 5. Upgrade this cluster."
+                                     : "this node has cluster version 5. Repeat the import with "
+                                       "the same release as the node.");
+  }
   // Such a member can still correct the timestamps of its writes.
   const auto is_of_member = [this](const VersionVector::Entry& entry) {
     return !replica_.vector().covers({entry.first, entry.second}) &&

@@ -20,8 +20,9 @@ bool is_ttl_row(ByteView name) { return is_expiry(name) && !is_marker_row(name);
 // The longest of the concurrent grants.
 std::optional<std::string> granted_ttl(const KeyData::Shown& lease, ByteView prefix) {
   std::optional<std::int64_t> longest;
-  lease.key.cells().each(prefix, lease.view.visible(), [&](ByteView element, const KeyCell&) {
-    longest = std::max(longest, data::integer(std::string(element.substr(prefix.size()))));
+  lease.key.cells().each(prefix, lease.view.visible(), [&](ByteView element, const KeyCell& cell) {
+    const std::string ttl = cell.reg.value.value_or(std::string(element.substr(prefix.size())));
+    longest = std::max(longest, data::integer(ttl));
     return true;
   });
   return longest.transform([](std::int64_t ttl) { return std::to_string(ttl); });

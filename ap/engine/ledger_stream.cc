@@ -46,7 +46,9 @@ LedgerStream::LedgerStream(Books& books, const Table& table, const Names& names,
     };
   };
   books.settle_additions();
+  const bool has_keys = stores_keys(table);
   table.scan(Space::kCell, {}, {}, [&](ByteView key, ByteView bytes) {
+    if (has_keys && !is_about_users(key)) return true;
     each_fate(key, decode_cell(bytes), [&](const Dot& dot, WriteFate fate) { into(fate)(dot); });
     return true;
   });
@@ -62,7 +64,7 @@ LedgerStream::LedgerStream(Books& books, const Table& table, const Names& names,
     key.cells().is_one_page() ? add_key(key) : void(large.emplace_back(key.name()));
     return true;
   });
-  for (const std::string& name : large) add_key(StoredKey(KeyRows(table), name));
+  for (const std::string& name : large) add_key(*read_stored_key(KeyRows(table), name));
   books.for_each_collected(into(WriteFate::kSurvived));
   books.for_each_expired(into(WriteFate::kExpired));
   books.for_each_superseded(into(WriteFate::kSuperseded));

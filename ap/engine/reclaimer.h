@@ -57,6 +57,8 @@ class Reclaimer {
   void advance();
   // Finds the deleted keys whose sweep a restart has interrupted.
   void resume();
+  // The replica has begun to store keys.
+  void forget_all() { sweeps_.clear(), queue_.clear(); }
   // A local client has deleted `key`.
   void deleted(const std::string& key);
 

@@ -19,6 +19,7 @@ namespace capstan::ap {
 //   'k', key                   the head row (ap/key/stored_key.cc)
 //   'p', escaped key, page     any other page of the key
 //   's'                        the totals of ap/replica/key_store.h
+//   'c', 'o'                   see ap/legacy/conversion.cc
 inline constexpr Space kKeySpace = Space::kNow;  // no other row of an AP store is in it
 inline constexpr ByteView kHeadPrefix = "k", kHeadsEnd = "l", kPagePrefix = "p";
 
@@ -32,6 +33,7 @@ class KeyRows {
   void read_copies(std::string prefix) { read_prefix_ = std::move(prefix); }
   void write_copies(std::string prefix) { write_prefixes_.push_back(std::move(prefix)); }
 
+  const Table& table() const { return table_; }
   void show(ByteView name, const auto& visit) const {
     bool is_copied = false;
     if (!read_prefix_.empty()) {

@@ -18,6 +18,15 @@ CAPSTAN_KEY_MUTANT(expiry_omits_totals);
 CAPSTAN_KEY_MUTANT(expiry_logged_apart);
 CAPSTAN_KEY_MUTANT(expiry_always_final);
 CAPSTAN_KEY_MUTANT(stale_write_kept);
+// Conversion (ap/legacy/conversion.h)
+CAPSTAN_KEY_MUTANT(mark_converted_to_delete);
+CAPSTAN_KEY_MUTANT(seal_unconverted);
+CAPSTAN_KEY_MUTANT(deferred_delete_unconverted);
+CAPSTAN_KEY_MUTANT(converted_ttl_holds_nothing);
+CAPSTAN_KEY_MUTANT(converted_edit_loses_origin);
+CAPSTAN_KEY_MUTANT(index_keeps_rows);
+CAPSTAN_KEY_MUTANT(pending_key_unpublished);
+CAPSTAN_KEY_MUTANT(publication_unanswered);
 
 #undef CAPSTAN_KEY_MUTANT
 

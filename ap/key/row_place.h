@@ -8,7 +8,9 @@
 //   a key under a lease              the lease's row            's', then that key
 //   a marker of a remove-wins set    a key beside the set       'm', then the marker's name
 //
-// A lease is a set member, so that a keep-alive of one grant outlasts the expiry of another.
+// A lease is a set member, so that a keep-alive of one grant outlasts the expiry of another. A
+// converted lease has the element 't' alone, and its TTL as the value.
+//
 // The markers have a key of their own, because they outlast a delete of their set. A generation
 // (datatypes/key_removal.h) has no place.
 #pragma once

@@ -4,8 +4,8 @@
 //   upkeep = list of freed dots, list of reserved dots, v has a snapshot, [if so: lists of seen,
 //            cleared and hidden dots]
 //   notes  = v flags (1 score tree, 2 awaits a time, 4 awaits a write, 8 hidden values,
-//            16 awaits the first member, 32 string), v revision of the last change,
-//            [flag 32: v that minus the mod revision, v that minus the create revision, v version]
+//            16 awaits the first member, 32 old rows, 64 string), v revision of the last change,
+//            [flag 64: v that minus the mod revision, v that minus the create revision, v version]
 #include "ap/key/stored_key.h"
 
 #include <array>
@@ -19,10 +19,10 @@
 namespace capstan::ap {
 namespace {
 
-constexpr std::uint64_t kNotesString = 32;
-constexpr std::array kNotesFlags{&KeyNotes::has_score_tree, &KeyNotes::awaits_time,
-                                 &KeyNotes::awaits_write, &KeyNotes::has_hidden_values,
-                                 &KeyNotes::awaits_first_member};
+constexpr std::uint64_t kNotesString = 64;
+constexpr std::array kNotesFlags{&KeyNotes::has_score_tree,      &KeyNotes::awaits_time,
+                                 &KeyNotes::awaits_write,        &KeyNotes::has_hidden_values,
+                                 &KeyNotes::awaits_first_member, &KeyNotes::has_old_rows};
 
 std::string page_prefix(ByteView key) {
   std::string prefix(kPagePrefix);
@@ -36,7 +36,8 @@ Hash128 digest_of_row(ByteView name, ByteView row) {
   if (!name.starts_with(kHeadPrefix)) return {};
   thread_local const MemoryBase nothing;
   thread_local const Table no_pages(nothing);
-  return StoredKey(KeyRows(no_pages), name.substr(kHeadPrefix.size()), row).digest();
+  const StoredKey key(KeyRows(no_pages), name.substr(kHeadPrefix.size()), row);
+  return key.notes().has_old_rows ? Hash128() : key.digest();
 }
 
 StoredKey::StoredKey(KeyRows rows, ByteView key, std::size_t page_bytes)

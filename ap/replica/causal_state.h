@@ -72,6 +72,8 @@ class CausalState {
   void add(const Delta& delta);
   // The slice's buckets have seen `sender`, and all buckets have seen `complete`.
   void add(const SyncSlice& slice, const VersionVector& sender, const VersionVector& complete);
+  // The cells keep the writes that only their buckets have seen.
+  void forget_ahead() { ahead_.clear(); }
   // Ends a trial run.
   void roll_back(VersionVector vector) { vector_ = std::move(vector); }
 

@@ -9,6 +9,7 @@
 #include <utility>
 #include <vector>
 
+#include "ap/replica/key_store.h"
 #include "ap/replica/saved_state.h"
 #include "ap/wire/mutants.h"
 #include "core/util/check.h"
@@ -49,7 +50,7 @@ std::unique_ptr<const StoredKey> CellSnapshot::load_key(const std::string& key) 
   CAPSTAN_ASSERT(bucket >= first_bucket_);
   KeyRows rows(std::as_const(table_));
   if (has_copies_[bucket] && !mutants::sync_reads_live) rows.read_copies(prefix(bucket));
-  auto stored = std::make_unique<const StoredKey>(std::move(rows), key);
+  auto stored = read_stored_key(std::move(rows), key);
   const bool is_later = stored->notes().changed > revision_ && !mutants::sync_reads_live;
   return stored->is_empty() || is_later ? nullptr : std::move(stored);
 }

@@ -154,6 +154,24 @@ void CellStore::erase(Bucket bucket, const std::string& key, const Cell& old, Ca
   if (marks_.any()) marks_.changed(key, old.marked, nullptr);
 }
 
+void CellStore::erase_converted(std::span<const std::pair<std::string, Cell>> rows) {
+  const bool was_in_bulk_write = std::exchange(in_bulk_write_, true);
+  for (const auto& [key, old] : rows) {
+    update_digests(bucket_of(key), key, old.live() ? &old : nullptr, nullptr);
+    if (!old.live()) --tombstones_;
+    if (is_element(key)) {
+      if (is_expiry(key)) lasting_rows_ -= is_lasting(&old) ? 1 : 0;
+      update_element(key, &old, nullptr);
+    } else if (old.live()) {
+      --keys_;
+      if (in_database_area(key)) count_database_key(table_, key, -1);
+    }
+    table_.erase(Space::kCell, key);
+    if (marks_.any()) marks_.changed(key, old.marked, nullptr);
+  }
+  if (!was_in_bulk_write) end_bulk_write();
+}
+
 void CellStore::derive(Bucket bucket, const std::string& key, const Cell* was, const Cell* is,
                        Cause cause) {
   const bool was_live = is_live_cell(was), live = is_live_cell(is);

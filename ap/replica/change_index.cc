@@ -3,6 +3,8 @@
 #include <algorithm>
 #include <utility>
 
+#include "ap/replica/cell.h"
+
 namespace capstan::ap {
 
 void ChangeIndex::add(Bucket bucket, const Dot& dot, ByteView key, bool deletes) {
@@ -45,8 +47,25 @@ void ChangeIndex::clear() {
   young_ = {};
 }
 
-void ChangeIndex::missing(Bucket bucket, const VersionVector& seen,
-                          std::vector<std::string>& out, const VersionVector* limit) const {
+void ChangeIndex::rename(const Renamer& name_for) {
+  evict_young(0);
+  std::vector<std::map<Actor, Changed>> old(kBuckets);
+  std::ranges::swap_ranges(old, buckets_);
+  size_ = 0;
+  for (std::size_t bucket = 0; bucket < kBuckets; ++bucket) {
+    for (const auto& [actor, changes] : std::exchange(old[bucket], {})) {
+      for (const auto& [sequence, entry] : changes) {
+        const std::optional<std::string> name = name_for(entry.key);
+        name
+            ? add_to_tree(bucket_of(*name), {actor, sequence}, *name, false)
+            : add_to_tree(static_cast<Bucket>(bucket), {actor, sequence}, entry.key, entry.deletes);
+      }
+    }
+  }
+}
+
+void ChangeIndex::missing(Bucket bucket, const VersionVector& seen, std::vector<std::string>& out,
+                          const VersionVector* limit) const {
   evict_young(0);
   for (const auto& [actor, changes] : buckets_[bucket]) {
     for (auto at = changes.upper_bound(seen.of(actor)); at != changes.end(); ++at) {

@@ -11,6 +11,7 @@
 #include <array>
 #include <functional>
 #include <map>
+#include <optional>
 #include <string>
 #include <vector>
 
@@ -26,6 +27,9 @@ class ChangeIndex {
   void add(Bucket bucket, const Dot& dot, ByteView key, bool deletes);
   void remove(Bucket bucket, const Dot& dot);
   void clear();
+  // Moves each entry for which `name_for` has a result to the bucket of that name.
+  using Renamer = std::function<std::optional<std::string>(const std::string& key)>;
+  void rename(const Renamer& name_for);
 
   // Keys of `bucket` whose present dot `seen` does not cover, by actor and sequence.
   // Dots beyond `limit` are omitted.

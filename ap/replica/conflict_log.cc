@@ -85,6 +85,14 @@ void ConflictLog::load() {
   });
 }
 
+void ConflictLog::tell_elements_apart() {
+  has_elements_ = true;
+  if (entries_.empty()) return;
+  entries_.clear();
+  digest_ = body_bytes_ = dropped_ = 0;
+  load();
+}
+
 void ConflictLog::index(const Loss& loss, std::uint64_t number) {
   const LossId id = id_of(loss);
   entries_[{id.dot, id.element}] = {number & INT64_MAX, id.has_deadline};

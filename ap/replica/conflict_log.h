@@ -27,8 +27,8 @@ class ConflictLog {
 
   explicit ConflictLog(Table& table) : table_(table) {}
   void load();
-  // A write to a key can lose in several elements, and then has an entry for each. Call this first.
-  void tell_elements_apart() { has_elements_ = true; }
+  // A write to a key can lose in several elements, and then has an entry for each.
+  void tell_elements_apart();
 
   // For a write that is listed already, this can only add the deadline.
   void add(const Loss& loss);

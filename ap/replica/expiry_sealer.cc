@@ -52,7 +52,7 @@ bool ExpirySealer::may_have_expired() const {
 }
 
 void ExpirySealer::before_merge(const Delta& delta) {
-  if (options_.stores_keys) return;
+  if (is_off_) return;
   const bool due = may_have_expired();
   Arrivals arrivals;
   for (const Update& update : delta.updates) {
@@ -91,7 +91,7 @@ void ExpirySealer::before_merge(const Delta& delta) {
 }
 
 void ExpirySealer::before_merge(const std::vector<SyncSlice>& parts) {
-  if (options_.stores_keys) return;
+  if (is_off_) return;
   const bool due = may_have_expired();
   Arrivals arrivals;
   for (const SyncSlice& part : parts) {

@@ -49,6 +49,9 @@ class ExpirySealer {
   // A later time has taken the place of `time`. If that has passed, what it has seen still expires.
   void outlast(const std::string& key, Moment time);
 
+  // For a replica that stores keys.
+  void turn_off() { is_off_ = true, notices_ = {}; }
+
   bool has_notices() const { return !notices_.keys.empty(); }
   SealNotices take_notices() { return std::exchange(notices_, {}); }
 
@@ -84,6 +87,7 @@ class ExpirySealer {
   std::vector<std::string> merging_seals_;
 
   SealNotices notices_;
+  bool is_off_ = false;
 };
 
 }  // namespace capstan::ap

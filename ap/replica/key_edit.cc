@@ -49,6 +49,7 @@ KeyEvents::How how_of(const KeyCell& was, const KeyCell& is, const DotSpans& vis
 }  // namespace
 
 KeyEdit::Entry KeyEdit::Entry::of(const StoredKey& key, const DotSpans& visible) {
+  if (key.notes().has_old_rows) return {};
   const CellTally tally = key.cells().tally(visible);
   Entry entry{key.digest(tally), tally.count};
   if (key.head().ttls().empty()) return entry;
@@ -64,7 +65,7 @@ KeyEdit::Entry KeyEdit::Entry::of(const StoredKey& key, const DotSpans& visible)
 
 KeyEdit::KeyEdit(KeyStore& store, ByteView key, Cause cause)
     : store_(store),
-      key_(store.open(key)),
+      key_(store.open_for_change(key, cause.source == Source::kConversion)),
       bucket_(bucket_of(key)),
       cause_(cause),
       seen_(key_->head().seen()),
@@ -91,7 +92,7 @@ void KeyEdit::note() {
   for (KeyPages::Replaced& old : replaced) {
     const KeyCell& cell = key_->cells().get(old.element);
     if (key_->notes().has_score_tree) order_.replaced(old, visible_);
-    if (store_.is_trial_) {
+    if (store_.is_trial_ || cause_.source == Source::kConversion) {
       continue;
     } else if (cause_.source == Source::kUpkeep) {
       store_.collected_ = std::max(store_.collected_, ledger.collected(old, cell));
@@ -230,6 +231,17 @@ void KeyEdit::schedule_garbage(const Entry& now) {
   store_.schedule_.visit_at(key_->name(), store_.clock().now + kFirstVisitMs);
 }
 
+// The change index has the key already, and no snapshot sees a difference.
+void KeyEdit::count_converted(const DotSpans& visible) {
+  if (key_->notes().has_old_rows) return;
+  const Entry now = Entry::of(*key_, visible);
+  const CellSummary cells = key_->cells().summary();
+  has_tombstones_ = !cells.tombstones.empty();
+  has_hidden_cells_ = !visible.contains(cells.live);
+  schedule_garbage(now);
+  update_totals(now);
+}
+
 void KeyEdit::commit() {
   note();
   StoredKey& key = *key_;
@@ -242,7 +254,9 @@ void KeyEdit::commit() {
   const bool is_replicated =
       !seen_.covers(key.head().seen()) ||
       (cause_.source != Source::kUpkeep && (has_changed_cells_ || visible != visible_));
-  if (!store_.is_trial_) {
+  if (!store_.is_trial_ && cause_.source == Source::kConversion) {
+    count_converted(visible);
+  } else if (!store_.is_trial_) {
     const Entry now = Entry::of(key, visible);
     store_.cells_.snapshots().before_change(bucket_, key, seen_, is_replicated);
     if (is_replicated) {

@@ -24,9 +24,10 @@ class KeyEdit {
   enum class Source : std::uint8_t {
     kLocal,
     kDelta,
-    kSlice,     // a cell can be a later successor of the one that it replaces
-    kUpkeep,    // changes no read
-    kSnapshot,  // the initial one; watches and listeners are not told
+    kSlice,       // a cell can be a later successor of the one that it replaces
+    kUpkeep,      // changes no read
+    kSnapshot,    // the initial one; watches and listeners are not told
+    kConversion,  // takes cells from rows; the key counts once it has them all
   };
   struct Cause {
     Source source;
@@ -66,6 +67,7 @@ class KeyEdit {
   void update_index();
   void update_totals(const Entry& now);
   void schedule_garbage(const Entry& now);
+  void count_converted(const DotSpans& visible);
 
   KeyStore& store_;
   const std::shared_ptr<StoredKey> key_;

@@ -129,6 +129,14 @@ void KeyEditor::postpone(ByteView key, std::int64_t deadline, std::int64_t lease
   renew(key, deadline, lease);
 }
 
+void KeyEditor::publish_conversion(ByteView key) {
+  CAPSTAN_ASSERT(!write_);
+  KeyEdit edit(keys_, key, {KeyEdit::Source::kLocal});
+  edit.key().rules().publish_conversion(causal_.next_dot());
+  publish(edit, {}, false);
+  edit.commit();
+}
+
 bool KeyEditor::expire(ByteView key, bool is_final) {
   CAPSTAN_ASSERT(!write_);
   if (keys_.read(key)->head().is_settled(keys_.clock())) return false;

@@ -29,12 +29,13 @@ bool KeyMerger::refuse(const std::string& key) {
 bool KeyMerger::accepts(const Delta& delta) {
   bool accepted = true;
   for (const Update& update : delta.updates) {
+    if (keys_.holds(update.key) != (update.state != nullptr)) return false;
     if (!update.state) continue;
-    if (!keys_.is_active()) return false;
     const Bucket bucket = bucket_of(update.key);
     const Dot write{delta.origin, update.sequence};
-    if (causal_.context(bucket).covers(write) || !update.state->head.may_need_parts(write))
-      continue;
+    if (causal_.context(bucket).covers(write)) continue;
+    if (update.state->head.writer(write.actor).converted == write.sequence) return false;
+    if (!update.state->head.may_need_parts(write)) continue;
     VersionVector they_saw =
         with_earlier_writes({delta.deps, find_ahead(delta.ahead, bucket)}, write);
     they_saw.raise(write.actor, write.sequence);
@@ -50,7 +51,7 @@ bool KeyMerger::accepts(const std::vector<SyncSlice>& parts, bool is_staged) {
   bool accepted = true;
   for (const SyncSlice& part : parts) {
     for (const CellState& item : part.cells) {
-      if (item.state && !keys_.is_active()) return false;
+      if (keys_.holds(item.key) != (item.state != nullptr)) return false;
       if (!item.state || item.continues) continue;
       const Bucket bucket = bucket_of(item.key);
       const VersionVector we_saw = causal_.context(bucket).vector();
@@ -74,6 +75,7 @@ bool KeyMerger::accepts(const std::vector<SyncSlice>& parts, bool is_staged) {
 void KeyMerger::ask_for_keys(SyncRequest& request) {
   constexpr std::size_t kListedKeysMax = 65'536;
   if (!keys_.is_active()) return;
+  request.stores_keys = true;
   requested_ = refused_;
   request.small_keys_whole = keys_.totals().with_garbage > 0;
   request.all_keys_whole = refused_.size() > kListedKeysMax;
@@ -135,6 +137,7 @@ void KeyMerger::join(KeyEdit& edit, const ReplicatedKey::Arrival& arrival) {
       !arrival.they_saw.covers(key.head().seen())) {
     merged_leases_.emplace(key.name());
   }
+  keys_.note_merge(key, arrival);
   ReplicatedKey::Receipt receipt;
   if (journal_.replaying()) {
     receipt.losses = key.rules().join(arrival);

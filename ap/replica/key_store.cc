@@ -6,6 +6,8 @@
 #include <algorithm>
 
 #include "ap/key/row_place.h"
+#include "ap/legacy/conversion.h"
+#include "ap/legacy/row_key.h"
 #include "core/util/check.h"
 #include "core/util/concat.h"
 #include "core/util/sliced_task.h"
@@ -15,35 +17,79 @@ namespace {
 
 constexpr ByteView kKeyTotalsRow = "s";
 
+void scan_heads(const Table& table, ByteView from, ByteView to, const Visitor& visit) {
+  table.scan(
+      kKeySpace, concat(kHeadPrefix, from),
+      to.empty() ? std::string(kHeadsEnd) : concat(kHeadPrefix, to),
+      [&](ByteView row, ByteView bytes) { return visit(row.substr(kHeadPrefix.size()), bytes); });
+}
+
+void each_key_or_rows(const Table& table, ByteView from, ByteView to,
+                      const std::function<bool(const StoredKey&)>& visit) {
+  std::optional<std::string> head;
+  const auto find_head = [&](ByteView first) {
+    head.reset();
+    scan_heads(table, first, to, [&](ByteView name, ByteView) { return !(head = name); });
+  };
+  find_head(from);
+  for (legacy::RowKeyNames rows(table, from, to); head || rows.peek() != nullptr;) {
+    const bool is_head = head && (rows.peek() == nullptr || *head <= *rows.peek());
+    const std::string name = is_head ? *head : *rows.peek();
+    const std::unique_ptr<const StoredKey> key = read_stored_key(KeyRows(table), name);
+    if (!key->is_empty() && !visit(*key)) return;
+    if (rows.peek() != nullptr && *rows.peek() == name) rows.pop();
+    if (is_head) find_head(name + '\0');
+  }
+}
+
 }  // namespace
 
 void each_stored_key(const Table& table, ByteView from, ByteView to,
                      const std::function<bool(const StoredKey&)>& visit) {
-  table.scan(kKeySpace, concat(kHeadPrefix, from),
-             to.empty() ? std::string(kHeadsEnd) : concat(kHeadPrefix, to),
-             [&](ByteView row, ByteView bytes) {
-               return visit(StoredKey(KeyRows(table), row.substr(kHeadPrefix.size()), bytes));
-             });
+  if (legacy::has_unconverted_rows(table)) return each_key_or_rows(table, from, to, visit);
+  scan_heads(table, from, to, [&](ByteView name, ByteView row) {
+    return visit(StoredKey(KeyRows(table), name, row));
+  });
+}
+
+std::unique_ptr<const StoredKey> read_stored_key(KeyRows rows, ByteView key) {
+  const Table& table = rows.table();
+  auto stored = std::make_unique<StoredKey>(std::move(rows), key);
+  legacy::add_unconverted_rows(table, *stored);
+  return stored;
 }
 
 bool stores_keys(const Table& table) { return table.get(kKeySpace, kKeyTotalsRow).has_value(); }
 
 void KeyStore::restore(const SavedState& state) {
   const std::optional<std::string> row = table_.get(kKeySpace, kKeyTotalsRow);
-  if (!row) return save();  // the row tells how the store is laid out
+  if (!row) return;
   Reader in(*row);
   totals_.keys = in.varint();
   totals_.expiring = in.varint();
   for (std::uint64_t& count : totals_.with_garbage_in) totals_.with_garbage += count = in.varint();
   CAPSTAN_ASSERT(in.done());
   if (state.ahead.empty() && state.trimmed.covers(state.vector)) return;
-  each_stored_key(table_, {}, {}, [&](const StoredKey& key) {
+  scan_heads(table_, {}, {}, [&](ByteView name, ByteView head_row) {
+    const StoredKey key(KeyRows(std::as_const(table_)), name, head_row);
     for (const KeyHead::Writer& one : key.head().writers()) {
       const Dot last{one.actor, one.last};
       if (!state.trimmed.covers(last)) cells_.index_key(bucket_of(key.name()), last, key.name());
     }
     return true;
   });
+}
+
+// The row of the totals tells how the store is laid out.
+void KeyStore::activate() {
+  is_active_ = true;
+  open_.clear();
+  save();
+}
+
+void KeyStore::set_unconverted(Unconverted& rows, bool has_rows) {
+  unconverted_ = &rows;
+  has_rows_ = has_rows;
 }
 
 void KeyStore::save() {
@@ -65,8 +111,20 @@ std::shared_ptr<StoredKey> KeyStore::open(ByteView key) const {
     std::erase_if(open_, [](const auto& one) { return one.use_count() == 1; });
   }
   auto opened = std::make_shared<StoredKey>(table_, kKeySpace, key);
+  if (has_rows_) legacy::add_unconverted_rows(table_, *opened);
   open_.push_back(opened);
   return opened;
+}
+
+std::shared_ptr<StoredKey> KeyStore::open_for_change(ByteView key, bool as_stored) {
+  if (!has_rows_) return open(key);
+  const auto is_named = [&](const auto& one) { return one->name() == key; };
+  const auto cached = std::ranges::find_if(open_, is_named);
+  std::shared_ptr<StoredKey> stored = cached != open_.end() ? *cached : nullptr;
+  if (stored && !stored->is_empty() && !stored->notes().has_old_rows) return stored;
+  if (stored) open_.erase(cached);
+  if (!as_stored) unconverted_->convert(key);
+  return open_.emplace_back(std::make_shared<StoredKey>(table_, kKeySpace, key));
 }
 
 bool KeyStore::has_deadlines_or_markers() const {

@@ -25,6 +25,9 @@ namespace capstan::ap {
 void each_stored_key(const Table& table, ByteView from, ByteView to,
                      const std::function<bool(const StoredKey&)>& visit);
 
+// A key of a table that no KeyStore has open, for reading.
+std::unique_ptr<const StoredKey> read_stored_key(KeyRows rows, ByteView key);
+
 // Whether a replica that stores keys has used the table.
 bool stores_keys(const Table& table);
 
@@ -37,15 +40,32 @@ class KeyStore {
     std::array<std::uint64_t, kBuckets> with_garbage_in = {};
   };
 
-  KeyStore(const ReplicaOptions& options, Table& table, Journal& journal, const CausalState& causal,
-           CellStore& cells)
-      : is_active_(options.stores_keys || stores_keys(table)),
+  // The rows of earlier cluster versions (ap/legacy/conversion.h).
+  class Unconverted {
+   public:
+    // Stores the key if it still has rows.
+    virtual void convert(ByteView key) = 0;
+    virtual void merged(const StoredKey& key, const KeyArrival& arrival) = 0;
+
+   protected:
+    ~Unconverted() = default;
+  };
+
+  KeyStore(Table& table, Journal& journal, const CausalState& causal, CellStore& cells)
+      : is_active_(stores_keys(table)),
         table_(table),
         journal_(journal),
         causal_(causal),
         cells_(cells) {}
 
   bool is_active() const { return is_active_; }
+  void activate();
+  void set_unconverted(Unconverted& rows, bool has_rows);
+  bool has_rows() const { return has_rows_; }
+  // Call this before a merge into a key.
+  void note_merge(const StoredKey& key, const KeyArrival& arrival) {
+    if (unconverted_ != nullptr && !key.is_empty()) unconverted_->merged(key, arrival);
+  }
   // Whether a name in the change index or in a listing is a key. Users and roles are always rows.
   bool holds(ByteView name) const { return is_active() && !is_about_users(name); }
 
@@ -62,6 +82,7 @@ class KeyStore {
 
   // A trial write changes only what a later read of the same request can see.
   void set_trial(bool is_trial);
+  bool is_trial() const { return is_trial_; }
 
   const Table& table() const { return table_; }
   const Totals& totals() const { return totals_; }
@@ -75,8 +96,12 @@ class KeyStore {
   friend class KeyEdit;
 
   std::shared_ptr<StoredKey> open(ByteView key) const;
+  // `as_stored`: without the rows that have yet to be converted.
+  std::shared_ptr<StoredKey> open_for_change(ByteView key, bool as_stored);
 
-  const bool is_active_;
+  bool is_active_;
+  bool has_rows_ = false;
+  Unconverted* unconverted_ = nullptr;
   Table& table_;
   Journal& journal_;
   const CausalState& causal_;

@@ -133,6 +133,7 @@ Result<LogRecord> read_record(const RecoveredRecord& record) {
     case RecordKind::kInUse:
     case RecordKind::kSound:
     case RecordKind::kAllHeeded:
+    case RecordKind::kStoresKeys:
       out.dot.actor = read_actor(inner);
       out.dot.sequence = {inner.varint()};
       if (out.kind == RecordKind::kClean) out.start = static_cast<Incarnation>(inner.varint());

@@ -29,6 +29,7 @@ enum class RecordKind : std::uint8_t {
   kVoter = 12,        // kMark: the row kVoterName; needs cluster version 3
   kConflicts = 13,    // kMark: entries of another conflict log; needs cluster version 4
   kAfterMerge = 14,   // kDelta: as kLocal, but it follows the next merge (ap/replica/key_merger.h)
+  kStoresKeys = 15,   // kMark: the conversion begins (ap/legacy/conversion.h)
 };
 
 // Numbers in a kInUse record, which release 0.1.0 ignores. An even number ends the provisional
@@ -67,7 +68,7 @@ std::string head_brought_back(const std::string& row);
 std::string head_of_slice(const SliceContext& context);
 // `start`: the incarnation of the start that ends here. Only release 0.1.0 reads it.
 std::string mark_clean(const Dot& last, Incarnation start);
-// kInUse, kSound, kAllHeeded.
+// kInUse, kSound, kAllHeeded, kStoresKeys.
 std::string mark_of(RecordKind kind, const Actor& actor, std::uint64_t number = 0);
 
 std::string mark_of_group(const std::string& group);

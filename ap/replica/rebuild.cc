@@ -1,9 +1,12 @@
 #include "ap/replica/rebuild.h"
 
 #include <algorithm>
+#include <tuple>
 #include <utility>
 #include <vector>
 
+#include "ap/legacy/conversion.h"
+#include "ap/legacy/row_key.h"
 #include "ap/replica/late_write.h"
 #include "ap/replica/log_record.h"
 #include "ap/replica/moment.h"
@@ -150,15 +153,19 @@ void Rebuild::tick() {
 
 void Rebuild::restore_row(const std::string& row, ByteView salvaged) {
   const std::string key = key_of(row);
-  if (is_salvaged_key(salvaged)) {
-    return KeyRestorer({peers_, causal_, stability_, cells_.books(), keys_, editor_}, key,
-                       decode_salvaged_key(salvaged),
-                       [&](const Dot& write) { return has_moved(key, write); })
+  const auto restore_key = [&](const std::string& name, const KeyState& state) {
+    KeyRestorer({peers_, causal_, stability_, cells_.books(), keys_, editor_}, name, state,
+                [&](const Dot& write) { return has_moved(name, write); })
         .restore();
-  }
+  };
+  if (is_salvaged_key(salvaged)) return restore_key(key, decode_salvaged_key(salvaged));
   Cell cell = decode_cell(salvaged);
   if (takes_marks(key)) apply_marks(cell, nullptr);
-  restore(row, cell);
+  if (!keys_.holds(key)) return restore(row, cell);
+  const std::string expiry = row_of(number_of(row), expiry_name(legacy::key_for_row(key)));
+  std::apply(restore_key,
+             legacy::salvaged_key(
+                 key, cell, table_.get(Space::kMeta, kept_name(expiry)).transform(decode_cell)));
 }
 
 // After a sync with every member, no replica has a retired actor's write that is unseen here.

@@ -183,7 +183,10 @@ std::vector<Change> refill_rows(const WholeRecords& each, const std::vector<Reco
   for (const auto& [row, cell] : kept) {
     if (!cell.empty()) rows.push_back({Space::kMeta, kept_name(row), encode_cell(cell)});
   }
+  // A store that was being converted can have a row and a key of the same name.
+  const std::uint64_t number_of_keys = now.number + (cells.empty() ? 0 : 1);
   keys.each([&](const std::string& key, std::string row) {
+    now.number = number_of_keys;
     rows.push_back({Space::kMeta, kept_name(row_of(now.number, key)), std::move(row)});
   });
   std::ranges::sort(rows, {}, &Change::key);

@@ -36,7 +36,38 @@ bool awaits_member_list(const PeerTable& peers, MemberId self) {
 Replica::Replica(ReplicaOptions options, Table& table)
     : options_(std::move(options)), table_(table) {
   for (const MemberId peer : options_.peers) add_peer(peer);
-  if (stores_keys()) books().log().tell_elements_apart();
+  if (!stores_keys()) return;
+  books().log().tell_elements_apart();
+  sealer_.turn_off();
+}
+
+bool Replica::wants_keys() const {
+  return options_.stores_keys && !stores_keys() && cluster_version() >= ClusterVersion::k5 &&
+         !stage_.is_complete();
+}
+
+void Replica::use_keys() {
+  for (const auto& [id, peer] : peers_.all()) {
+    client_.cancel(id);
+    server_.cancel(id);
+  }
+  client_.cancel({});  // an import
+  if (!journal_.replaying()) stage_.drop();
+  buffer_.drop_if([](MemberId, const Actor&) { return true; });
+  sealer_.turn_off();
+  conversion_.begin();
+}
+
+// The rules for rows decide the suspended TTLs and correct the provisional writes first. The write
+// tells apart the vectors of the two layouts, whose digests differ.
+bool Replica::convert(bool may_write) {
+  if (wants_keys() && may_write && !provisional_.is_open()) {
+    writer_.close_batch();
+    journal_.log_mark(mark_of(RecordKind::kStoresKeys, actor()));
+    use_keys();
+    if (keys_.has_rows()) editor_.delete_writes(collection_name({}, DataType::kLease), {});
+  }
+  return is_converting() && conversion_.step(may_write && !is_publishing());
 }
 
 void Replica::tick() {
@@ -87,6 +118,7 @@ void Replica::recover(const Recovered& recovered) {
   causal_.restore(state);
   causal_.retired().load(table_);
   cells_.restore(state);
+  conversion_.load();
   keys_.restore(state);
   exposed_.restore(state);
   stability_.raise_horizon(state.trimmed, state.forgotten);
@@ -94,15 +126,21 @@ void Replica::recover(const Recovered& recovered) {
   provisional_.load(table_, vector());
   rebuild_.load();
 
+  const bool stored_keys = stores_keys();
   WalReplay replay(table_, peers_, causal_, provisional_, exposed_, rebuild_, applier_,
-                   books().log());
+                   books().log(), keys_, [this] { use_keys(); });
   journal_.set_replaying(true);
   const bool gap = replay.run(recovered);
   journal_.set_replaying(false);
   stage_.load();
+  if (stores_keys() != stored_keys) stage_.drop();
   causal_.choose_actor(options_.incarnation, rng_);
   pusher_.restart(causal_.head());
   if (gap) replay.record_gap(recovered, journal_);
+  if (wants_keys() && causal_.joined_vector().empty()) {
+    journal_.log_mark(mark_of(RecordKind::kStoresKeys, actor()));
+    use_keys();
+  }
   journal_.recovered(summary());
 }
 
@@ -377,7 +415,7 @@ bool Replica::receive(MemberId from, const Beat& beat) {
   pusher_.acknowledge(from, beat.vector.of(actor()));
   stability_.add_claim(from, peer->claim);
   // Two replicas can owe different answers.
-  if (beat.vector == vector() && beat.ahead_hash == ahead_hash() && !owes_answers() &&
+  if (beat.vector == vector() && beat.ahead_hash == ahead_hash() && !owes_writes() &&
       peers_.note_digest(from, beat.digest != digest())) {
     journal_.report({true, "divergence",
                      "equal version vectors with different contents: a replica is corrupted"});

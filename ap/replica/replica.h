@@ -41,6 +41,7 @@
 #include <utility>
 #include <vector>
 
+#include "ap/legacy/conversion.h"
 #include "ap/replica/conflict_exchange.h"
 #include "ap/replica/key_seeder.h"
 #include "ap/replica/key_sweeper.h"
@@ -106,8 +107,8 @@ class Replica {
   bool exchanges_contents() const;
   // Turns the marks of a row into tombstones.
   void finalize_marks(const std::string& row) { writer_.finalize_marks(row); }
-  MarkIndex& marks() { return cells_.marks(); }
-  const MarkIndex& marks() const { return cells_.marks(); }
+  MarkIndex& marks() { return stores_keys() ? no_marks_ : cells_.marks(); }
+  const MarkIndex& marks() const { return stores_keys() ? no_marks_ : cells_.marks(); }
   // Closes a large batch. Call it between requests, or where a long request may be split.
   void cut_if_large() { writer_.close_batch_if_large(); }
   // Runs `request` and then discards its writes. A row that is too large exceeds `budget`.
@@ -127,6 +128,12 @@ class Replica {
 
   // See ReplicaOptions::stores_keys.
   bool stores_keys() const { return keys_.is_active(); }
+  // See ap/legacy/conversion.h. convert() returns whether more work is due.
+  bool convert(bool may_write);
+  bool is_converting() const { return conversion_.is_running(); }
+  bool is_converted(const KeyBounds& bounds) { return conversion_.is_ready(bounds); }
+  // Call this before begin_with().
+  void begin_as_keys() { keys_.activate(); }
   KeyStore& key_store() { return keys_; }
   const KeyStore& key_store() const { return keys_; }
   KeyEditor& editor() { return editor_; }
@@ -212,8 +219,9 @@ class Replica {
   }
   VersionVector bucket_vector(Bucket bucket) const { return causal_.context(bucket).vector(); }
   bool whole() const { return !causal_.any_ahead(); }
-  // Cells with unsent answers are ahead of the vector too.
-  std::uint64_t ahead_hash() const { return causal_.ahead_hash() + (owes_answers() ? 1 : 0); }
+  // Whether the digest can differ from that of another replica with the same vectors.
+  bool owes_writes() const { return owes_answers() || is_converting(); }
+  std::uint64_t ahead_hash() const { return causal_.ahead_hash() + (owes_writes() ? 1 : 0); }
   Hash128 digest() const { return cells_.digest(); }
   Revision revision() const { return cells_.revision(); }
   std::uint64_t keys() const {
@@ -291,7 +299,9 @@ class Replica {
   const ClockReading& time() const { return causal_.time(); }
   Micros wall() const { return time().now; }
   // Every write that any member accepted before this time, by its own clock, is here.
-  Micros complete_until() const { return keeps_back() ? 0 : stability_.complete_until(); }
+  Micros complete_until() const {
+    return keeps_back() || is_converting() ? 0 : stability_.complete_until();
+  }
   bool everywhere(const Dot& dot) const { return stability_.stable().covers(dot); }
   // Whether a cell would have been garbage-collected, but for the dots of salvaged counter slots.
   // No version vector may ever cover those (ap/replica/rebuild.h).
@@ -300,8 +310,7 @@ class Replica {
   void note_changes(bool on) { cells_.track_changes(on); }
   std::set<std::string> take_changed() { return cells_.take_changed(); }
   // The schedule of expiring keys (datatypes/expiry.h).
-  Moments& moments() { return cells_.expiries(); }
-  const Moments& moments() const { return cells_.expiries(); }
+  const Moments& moments() const { return stores_keys() ? no_expiries_ : cells_.expiries(); }
   // The keys whose seals remote writes have affected since the previous call.
   bool has_seal_notices() const { return sealer_.has_notices(); }
   SealNotices take_seal_notices() { return sealer_.take_notices(); }
@@ -313,7 +322,9 @@ class Replica {
  private:
   bool owes_answers() const { return !marks().unsent().empty(); }
   // Whether this replica has yet to publish writes that its peers must not collect tombstones for.
-  bool withholds_writes() const { return keeps_back() || owes_answers(); }
+  bool withholds_writes() const { return keeps_back() || owes_writes(); }
+  bool wants_keys() const;
+  void use_keys();
   void add_peer(MemberId peer);
   void remove_peer(MemberId peer);
   void check_actor(const VersionVector& seen, const Actor& known_as = {});
@@ -332,7 +343,7 @@ class Replica {
   Zones zones_{options_, peers_};
   CausalState causal_{options_.node};
   CellStore cells_{table_, journal_};
-  KeyStore keys_{options_, table_, journal_, causal_, cells_};
+  KeyStore keys_{table_, journal_, causal_, cells_};
   KeySeeder seeder_{keys_};
   DeltaBuffer buffer_;
   ProvisionalWrites provisional_;
@@ -342,6 +353,7 @@ class Replica {
   Pusher pusher_{options_, journal_, exposed_, zones_};
   LocalWriter writer_{options_, journal_, peers_, causal_, cells_, provisional_, exposed_, pusher_};
   KeyEditor editor_{options_, journal_, causal_, cells_, keys_, writer_};
+  legacy::Conversion conversion_{table_, causal_, cells_, keys_, writer_, editor_};
   KeySweeper sweeper_{causal_, keys_, stability_, writer_, editor_};
   StaleKeys stale_keys_{journal_, cells_, keys_, exposed_, stability_, editor_};
   KeyMerger merger_{journal_, causal_, cells_, keys_, stability_, writer_, editor_, stale_keys_};
@@ -358,6 +370,8 @@ class Replica {
                      keys_,    writer_, applier_, stage_, zones_};
   SyncServer server_{options_, rng_,     journal_,   causal_, cells_,
                      keys_,    exposed_, stability_, writer_, stage_};
+  MarkIndex no_marks_{table_};  // the rules for rows find no work in a store of keys
+  Moments no_expiries_{table_};
   Dot last_answer_;
   std::vector<MemberId> excluded_;
 };

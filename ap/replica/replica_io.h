@@ -54,9 +54,8 @@ struct ReplicaOptions {
   std::size_t push_all_max = kDirectPushMembersMax;     // members; of more, some pass deltas on
   std::size_t deleted_keys_max = kCollectedDeletesMax;  // that a full sync lists
   std::uint64_t seed = 0;
-  // The data of clients is stored as keys (ap/replica/key_store.h), and not as rows. All members
-  // must agree on it from their first start, because rows cannot be converted yet. Only tests set
-  // it.
+  // From cluster version 5, the data of clients is stored as keys (ap/replica/key_store.h), and not
+  // as rows. All members must agree on it. Only tests set it.
   bool stores_keys = false;
   // Decides which formats the replica may write.
   std::function<ClusterVersion()> cluster_version = [] { return ClusterVersion::kNewest; };

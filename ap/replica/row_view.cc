@@ -48,8 +48,9 @@ Cell lease_row_of(const StoredKey& lease) {
   Cell row;
   const std::string prefix = place_of(lease.name()).element;
   lease.cells().each(prefix, lease.head().visible(), [&](ByteView element, const KeyCell& cell) {
-    row.tag = {{2}, cell.slots.front().dot()};
-    row.value = element.substr(prefix.size());
+    const bool is_converted = element == prefix;
+    row.tag = is_converted ? cell.reg.tag : LwwTag{{2}, cell.slots.front().dot()};
+    row.value = is_converted ? ByteView(*cell.reg.value) : element.substr(prefix.size());
     return false;
   });
   return row;
@@ -129,13 +130,13 @@ class RowView::Projection final : public ReadOnlyBase {
     if (space != Space::kCell || is_about_users(name)) return source_.get(space, name);
     std::optional<Cell> row;
     if (is_expiry(name) && !is_marker_row(name)) {
-      row = ttl_row_of(StoredKey(KeyRows(source_), name.substr(expiry_set().size())));
+      row = ttl_row_of(*read_stored_key(KeyRows(source_), name.substr(expiry_set().size())));
     } else if (is_lease(name)) {
-      row = lease_row_of(StoredKey(KeyRows(source_), name));
+      row = lease_row_of(*read_stored_key(KeyRows(source_), name));
     } else if (!is_element(name) || collection_of(name).generation == 0) {
       const RowPlace place = place_of(name);
-      const StoredKey key(KeyRows(source_), place.key);
-      row = row_of(key, place.element, key.cells().get(place.element));
+      const std::unique_ptr<const StoredKey> key = read_stored_key(KeyRows(source_), place.key);
+      row = row_of(*key, place.element, key->cells().get(place.element));
     }
     return row && !row->empty() ? std::optional(encode_cell(*row)) : std::nullopt;
   }
@@ -173,8 +174,10 @@ class RowView::Projection final : public ReadOnlyBase {
       }
       each_key(std::max<ByteView>(from, leases), leases_end, leases, lease_row);
       if (goes_on) {
-        source.scan(Space::kCell, from, to,
-                    [&](ByteView name, ByteView row) { return goes_on = visit(name, row); });
+        source.scan(Space::kCell, std::max<ByteView>(from, user_rows()), to,
+                    [&](ByteView name, ByteView row) {
+                      return is_about_users(name) && (goes_on = visit(name, row));
+                    });
       }
       const std::string first = is_element(from) ? first_key_for(from) : std::string();
       each_key(first, kElementArea, leases_end, elements);
@@ -230,8 +233,8 @@ class RowView::Projection final : public ReadOnlyBase {
     std::uint64_t count = name == "n" ? 1 : 0;
     if (is_element(name) && !collection_of(name).key.empty() &&
         collection_of(name).generation == 0) {
-      const StoredKey key(KeyRows(source_), collection_of(name).key);
-      count = key.cells().count(name.back(), key.head().visible());
+      const auto key = read_stored_key(KeyRows(source_), collection_of(name).key);
+      count = key->cells().count(name.back(), key->head().visible());
     }
     std::string row;
     put_varint(row, count);

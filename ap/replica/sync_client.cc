@@ -32,7 +32,7 @@ void SyncClient::reconnected(MemberId peer) {
 void SyncClient::cancel(MemberId peer) {
   if (!session_ || session_->peer != peer) return;
   session_.reset();
-  options_.cancel(peer, StreamKind::kSyncRequests);
+  if (peer) options_.cancel(peer, StreamKind::kSyncRequests);
 }
 
 bool SyncClient::can_fetch_from(MemberId peer) const {
@@ -337,7 +337,10 @@ void SyncClient::send_sketch() {
 
 void SyncClient::receive(MemberId from, const SyncRefused& refused) {
   if (!is_session(from, refused.session)) return;
-  if (refused.why == SyncRefused::Why::kNeedFull && !session_->full()) return start(from, true);
+  // A full sync compares keys, so it waits for the conversion of the rows.
+  if (refused.why == SyncRefused::Why::kNeedFull && !session_->full() && !keys_.has_rows()) {
+    return start(from, true);
+  }
   session_.reset();
   next_start_tick_ = ticks_ + kPushLagTicks;
 }

@@ -49,7 +49,9 @@ bool SyncServer::serves_full_sync() const {
 bool SyncServer::receive(MemberId from, const SyncRequest& request) {
   using Why = SyncRefused::Why;
   options_.cancel(from, StreamKind::kSyncReplies);  // the requester has left its last session
-  if (exposed_.held_back_from(from) ||
+  const bool has_other_layout =
+      request.stores_keys != keys_.is_active() || (request.full && keys_.has_rows());
+  if (has_other_layout || exposed_.held_back_from(from) ||
       (options_.cluster_version() < ClusterVersion::k4 && !mutants::horizon_sent_first &&
        must_pull_first(stability_, causal_.vector(), from, request.vector))) {
     journal_.send_sync(from, SyncRefused{request.session, Why::kUnknownSession});

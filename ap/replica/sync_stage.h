@@ -63,6 +63,8 @@ class SyncStage {
   std::uint64_t staged_writes() const;
   // Erases an incomplete sync.
   void discard();
+  // Erases a sync of rows, in any phase, when the replica begins to store keys.
+  void drop() { clear(); }
   // Whether other sources have made an incomplete sync unsafe, or needless.
   bool is_outdated() const;
   bool is_covered() const;

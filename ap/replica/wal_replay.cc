@@ -22,6 +22,12 @@ Dot gap_mark(const RecoveredRecord& record) {
   return (mark->dot.sequence.value & kGapRecovered) == kGapRecovered ? mark->dot : Dot();
 }
 
+bool begins_keys(const RecoveredRecord& record) {
+  if (record.type != RecordType::kMark) return false;
+  const Result<LogRecord> mark = read_record(record);
+  return mark && mark->kind == RecordKind::kStoresKeys;
+}
+
 Delta delta_of(const LogRecord& record) {
   Result<Delta> delta = unpack_delta(record.packed);
   CAPSTAN_ASSERT(delta);
@@ -41,8 +47,10 @@ bool WalReplay::run(const Recovered& recovered) {
     return record.position < recovery.position &&
            gap_mark(record).actor.incarnation < recovery.start;
   };
+  holds_record_ = keys_.is_active() && std::ranges::any_of(recovered.records, begins_keys);
   bool gap = !recovered.impaired.empty();
   for (const RecoveredRecord& record : recovered.records | std::views::drop_while(is_obsolete)) {
+    if (holds_record_ && begins_keys(record)) holds_record_ = false;
     if (record.position < rebuild_.first_wal_position()) continue;
     if (gap && record.position >= std::max(recovered.impaired_position, recovered.impaired_last)) {
       const Incarnation start = start_after_gap(record, checkpointed);
@@ -105,7 +113,7 @@ void WalReplay::replay(const LogRecord& record, bool after_gap) {
       replay_delta(record, delta_of(record), after_gap);
       return replay_followers();
     case RecordKind::kSlice:
-      if (!after_gap) replay_slice(record);
+      if (!after_gap && !holds_record_) replay_slice(record);
       return;
     case RecordKind::kClean:
       return exposed_.set_sound_actor({});
@@ -119,6 +127,9 @@ void WalReplay::replay(const LogRecord& record, bool after_gap) {
       return replay_provisional(record);
     case RecordKind::kAllHeeded:
       return exposed_.clear();
+    case RecordKind::kStoresKeys:
+      if (!keys_.is_active()) use_keys_();
+      return;
     case RecordKind::kEpisode:
       return keep_episode(table_, record.episode);
     case RecordKind::kVoter:
@@ -163,7 +174,13 @@ void WalReplay::replay_batch(const LogRecord& record, bool after_gap) {
 
 void WalReplay::replay_delta(const LogRecord& record, Delta delta, bool after_gap) {
   if (causal_.covers(delta) || !causal_.follows(delta) || !causal_.expand(delta)) return;
-  if (after_gap && !causal_.has_dependencies(delta)) return;
+  const auto has_layout = [this](const Update& update) {
+    return keys_.holds(update.key) == (update.state != nullptr);
+  };
+  if (after_gap &&
+      !(causal_.has_dependencies(delta) && std::ranges::all_of(delta.updates, has_layout))) {
+    return;
+  }
   const Dot last{delta.origin, delta.last};
   if (record.kind != RecordKind::kRemote) exposed_.add({delta.updates.front().stamp, last});
   if (record.kind == RecordKind::kBroughtBack) rebuild_.mark_restored(record.row);

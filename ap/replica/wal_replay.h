@@ -12,6 +12,7 @@
 #pragma once
 
 #include <cstdint>
+#include <functional>
 #include <utility>
 #include <vector>
 
@@ -26,7 +27,7 @@ class WalReplay {
  public:
   WalReplay(Table& table, PeerTable& peers, CausalState& causal, ProvisionalWrites& provisional,
             ExposedWrites& exposed, Rebuild& rebuild, RemoteApplier& applier,
-            ConflictLog& conflicts)
+            ConflictLog& conflicts, const KeyStore& keys, std::function<void()> use_keys)
       : table_(table),
         peers_(peers),
         causal_(causal),
@@ -34,7 +35,9 @@ class WalReplay {
         exposed_(exposed),
         rebuild_(rebuild),
         applier_(applier),
-        conflicts_(conflicts) {}
+        conflicts_(conflicts),
+        keys_(keys),
+        use_keys_(std::move(use_keys)) {}
 
   // Returns true if it found a gap that no earlier start has recovered from. The caller must then
   // choose its actor and call record_gap() before it logs anything else.
@@ -66,6 +69,9 @@ class WalReplay {
   Rebuild& rebuild_;
   RemoteApplier& applier_;
   ConflictLog& conflicts_;
+  const KeyStore& keys_;
+  std::function<void()> use_keys_;
+  bool holds_record_ = false;  // the checkpoint stores keys, and the record is one of rows
   std::vector<std::pair<SyncSlice, SliceContext>> parts_;  // of a split bucket
   std::vector<std::pair<LogRecord, Delta>> batch_parts_;
   std::vector<Delta> followers_;  // of the next merge

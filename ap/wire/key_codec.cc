@@ -7,8 +7,8 @@
 //   actor    = v position in the list of actors
 //   dot      = v sequence, [unless 0: actor]
 //   spans    = list of (dot of the last write, position before the first)
-//   head     = list of (dot of the last write, u8 flags (1, 2, 4, 8), cleared, [flag 1: expired],
-//              [flag 2: counted], [flag 4: repaired], [flag 8: deleted]),
+//   head     = list of (dot of the last write, u8 flags (1 to 16), cleared, [flag 1: expired],
+//              [flag 2: counted], [flag 4: repaired], [flag 8: deleted], [flag 16: converted]),
 //              list of (dot, zigzag v deadline, zigzag v lease, dot of the string, held spans,
 //              list of expired dots)
 //   cells    = list of (b element, cell)
@@ -92,9 +92,9 @@ void KeyWriter::head(const KeyHead& head) {
     dot({one.actor, one.last});
     const auto position = [&](Sequence at) { number(one.last.value - at.value); };
     number((one.expired ? 1 : 0) | (one.counted ? 2 : 0) | (one.repaired ? 4 : 0) |
-           (one.deleted ? 8 : 0));
+           (one.deleted ? 8 : 0) | (one.converted ? 16 : 0));
     position(one.cleared);
-    for (const Sequence at : {one.expired, one.counted, one.repaired, one.deleted}) {
+    for (const Sequence at : {one.expired, one.counted, one.repaired, one.deleted, one.converted}) {
       if (at) position(at);
     }
   }
@@ -239,12 +239,13 @@ KeyHead KeyReader::head() {
   for (std::uint64_t left = count(); left > 0 && in_.ok(); --left) {
     const auto [actor, last] = dot();
     require(static_cast<bool>(last));
-    const std::uint8_t flags = read_flags(in_, 15);
+    const std::uint8_t flags = read_flags(in_, 31);
     KeyHead::Writer& one = writers.emplace_back(actor, last, Sequence(), before(last));
     if ((flags & 1) != 0) one.expired = before(last);
     if ((flags & 2) != 0) one.counted = before(last);
     if ((flags & 4) != 0) one.repaired = before(last);
     if ((flags & 8) != 0) one.deleted = before(last);
+    if ((flags & 16) != 0) one.converted = before(last);
   }
   std::vector<KeyTtl> ttls;
   for (std::uint64_t left = count(); left > 0 && in_.ok(); --left) {

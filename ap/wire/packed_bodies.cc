@@ -69,7 +69,7 @@ void fields(auto io, Like<SyncRequest> auto& r) {
   io.custom(r.vector, put_vector, read_vector);
   io.custom(r.ahead, put_ahead, read_ahead);
   bool lists_keys = !r.whole_keys.empty();
-  io.flags(r.full, r.small_keys_whole, r.all_keys_whole, lists_keys);
+  io.flags(r.full, r.small_keys_whole, r.all_keys_whole, lists_keys, r.stores_keys);
   if (lists_keys) io.list(r.whole_keys, [](auto stream, auto& hash) { stream.u64(hash); });
   io.require(std::ranges::is_sorted(r.whole_keys) && lists_keys == !r.whole_keys.empty());
   if (!r.full) return;

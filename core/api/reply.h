@@ -407,7 +407,8 @@ struct ImportResult {
   // Encoded version vectors: the writes that are durable on this node, and on every member.
   std::string held = {}, replicated = {};
   std::uint64_t conflicts = 0;  // ever recorded in this node's conflict log
-  bool pending = false;  // some imported conflicts are not durable yet
+  bool pending = false;         // some imported conflicts are not durable yet
+  bool stores_keys = false;     // the node takes whole keys, and not rows
 };
 
 // A reply is handed on many times on its way, and this one is four times as large as all others.
@@ -444,7 +445,7 @@ struct Reply {
   Epoch epoch;            // 0: not said yet
   Durability durability = Durability::kSync;
   ConsistencyLevel level = ConsistencyLevel::kUnset;  // that applied; kUnset: the request has none
-  bool lacks_leader = false;  // the request failed while it waited for a Raft leader
+  bool lacks_leader = false;                // the request failed while it waited for a Raft leader
   int replicas_have = 0, replicas_all = 0;  // writes: known to hold it at the time of the reply, of
   Micros age_at_least = -1;  // serializable reads without a leader: at least this old; -1: current
   ReplyBody body;

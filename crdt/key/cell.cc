@@ -33,6 +33,11 @@ void join_register(KeyRegister& ours, const KeyRegister& theirs, const VersionVe
                    const VersionVector& they_saw) {
   if (ours.tag == theirs.tag) {
     if (!ours.value) ours.value = theirs.value;
+    // A converted edit can lack its origin on one side.
+    if (theirs.origin != theirs.tag.dot) {
+      ours.origin =
+          ours.origin == ours.tag.dot ? theirs.origin : std::min(ours.origin, theirs.origin);
+    }
     return;
   }
   if (they_saw.covers(ours.tag.dot)) ours = {};

@@ -8,6 +8,17 @@
 #include "crdt/key/mutants.h"
 
 namespace capstan {
+namespace {
+
+// One side has made an unverified expiry a TTL again, or the two have converted it differently.
+void join_ttl(KeyTtl& ours, const KeyTtl& theirs) {
+  if (ours.is_unverified_expiry()) ours.expires.join(theirs.expires);
+  if (!theirs.is_unverified_expiry()) ours.expires = {};
+  for (const DotSpan& span : theirs.held) ours.held.add(span);
+  ours.string = std::max(ours.string, theirs.string);
+}
+
+}  // namespace
 
 KeyHead::Writer KeyHead::writer(const Actor& actor) const {
   const auto at = std::ranges::lower_bound(writers_, actor, {}, &Writer::actor);
@@ -134,6 +145,11 @@ void KeyHead::record_delete(const Dot& dot) { listed(dot.actor).deleted = dot.se
 
 void KeyHead::record_repair(const Dot& dot) { listed(dot.actor).repaired = dot.sequence; }
 
+void KeyHead::record_conversion(const Dot& dot) {
+  record_repair(dot);
+  listed(dot.actor).converted = dot.sequence;
+}
+
 void KeyHead::clear(const VersionVector& writes) {
   raise(&Writer::cleared, writes);
   std::erase_if(ttls_, [&](const KeyTtl& ttl) { return writes.covers(ttl.dot); });
@@ -189,7 +205,7 @@ void KeyHead::join(const KeyHead& other, const VersionVector& we_saw,
   for (const Writer& theirs : other.writers_) {
     Writer& ours = listed(theirs.actor);
     for (const auto at : {&Writer::last, &Writer::expired, &Writer::cleared, &Writer::counted,
-                          &Writer::deleted, &Writer::repaired}) {
+                          &Writer::deleted, &Writer::repaired, &Writer::converted}) {
       ours.*at = std::max(ours.*at, theirs.*at);
     }
   }
@@ -200,8 +216,8 @@ void KeyHead::join(const KeyHead& other, const VersionVector& we_saw,
     const auto ours = std::ranges::find(ttls_, theirs.dot, &KeyTtl::dot);
     if (ours == ttls_.end()) {
       if (!we_saw.covers(theirs.dot)) insert(theirs);
-    } else if (!theirs.is_unverified_expiry()) {
-      ours->expires = {};
+    } else if (*ours != theirs) {
+      join_ttl(*ours, theirs);
     }
   }
 }

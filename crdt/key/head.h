@@ -63,6 +63,7 @@ class KeyHead {
     Sequence counted = {};   // its last increment that has replaced a total of an element
     Sequence deleted = {};   // its last delete of elements or increments, for reports
     Sequence repaired = {};  // its last write that has changed a cell without leaving its dot there
+    Sequence converted = {};  // a repair that publishes a key which an older format has stored
 
     friend bool operator==(const Writer&, const Writer&) = default;
   };
@@ -103,6 +104,7 @@ class KeyHead {
   void record_increment(const Dot& dot);
   void record_delete(const Dot& dot);
   void record_repair(const Dot& dot);
+  void record_conversion(const Dot& dot);
   void clear(const VersionVector& writes);
   // Removes the TTLs, and keeps the unverified expiries.
   void remove_ttls();

@@ -233,6 +233,17 @@ void ReplicatedKey::seed_deadline(const Dot& dot, std::int64_t deadline) {
   if (deadline != KeyTtl::kNoDeadline) head_.renew({dot, deadline, 0, dot});
 }
 
+void ReplicatedKey::load_head(KeyHead head, VersionVector freed) {
+  CAPSTAN_ASSERT(head_.writers().empty());
+  head_ = std::move(head);
+  upkeep_.freed = std::move(freed);
+}
+
+void ReplicatedKey::publish_conversion(const Dot& dot) {
+  head_.record(dot);
+  head_.record_conversion(dot);
+}
+
 void ReplicatedKey::finalize() { head_.clear(head_.hidden_prefix()); }
 
 std::vector<Dot> ReplicatedKey::edges() const { return edges_of(head_, upkeep_); }

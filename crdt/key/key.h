@@ -148,6 +148,12 @@ class ReplicatedKey {
   void seed(const LwwTag& tag, std::string_view element, std::optional<std::string> value);
   void seed_deadline(const Dot& dot, std::int64_t deadline);
 
+  // These set a key that an older format has stored.
+  void load_head(KeyHead head, VersionVector freed);
+  void load_cell(std::string_view element, KeyCell cell) { cells_.set(element, std::move(cell)); }
+  // A write that changes nothing, and makes each replica that lacks it fetch the whole key.
+  void publish_conversion(const Dot& dot);
+
   // Frees the values of hidden writes.
   void free_values(Sweep& sweep);
   // Removes stable garbage. A write is stable if every member has it and nothing concurrent can

@@ -708,6 +708,7 @@ void fields(auto& io, Is<ImportResult> auto& r) {
   io.field("held", r.held, kBytes);
   io.field("replicated", r.replicated, kBytes);
   io.optional("pending", r.pending);
+  io.optional("stores_keys", r.stores_keys);
   io.field("conflicts", r.conflicts);
 }
 

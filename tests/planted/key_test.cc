@@ -12,6 +12,7 @@
 #include "tests/ap/engine/key_scenarios.h"
 #include "tests/ap/engine/late_write_scenarios.h"
 #include "tests/ap/key/paged_replicas.h"
+#include "tests/ap/legacy/conversion_scenarios.h"
 #include "tests/crdt/key/scenarios.h"
 #include "tests/crdt/key/transfers.h"
 
@@ -83,6 +84,26 @@ TEST_CASE("mutants: every broken rule of an engine that stores keys is caught") 
   for (const auto& [mutant, scenario] : rows) {
     CAPTURE(++position);
     CHECK(scenario() == "");
+    *mutant = true;
+    CHECK(scenario() != "");
+    *mutant = false;
+  }
+}
+
+TEST_CASE("mutants: every broken rule of the conversion to keys is caught") {
+  using namespace key_mutants;  // NOLINT(google-build-using-namespace)
+  const std::initializer_list<std::pair<bool*, std::string (*)()>> rows = {
+      {&mark_converted_to_delete, ap::test::marks_meet_renewal_after_conversion},
+      {&converted_ttl_holds_nothing, ap::test::marks_meet_renewal_after_conversion},
+      {&index_keeps_rows, ap::test::unreplicated_rows_are_converted},
+      {&seal_unconverted, ap::test::seal_is_converted},
+      {&deferred_delete_unconverted, ap::test::deferred_delete_is_converted},
+      {&converted_edit_loses_origin, ap::test::edit_meets_renewal_after_conversion},
+      {&pending_key_unpublished, ap::test::replicas_convert_differently},
+      {&publication_unanswered, ap::test::replicas_convert_differently}};
+  std::size_t position = 0;
+  for (const auto& [mutant, scenario] : rows) {
+    CAPTURE(++position);
     *mutant = true;
     CHECK(scenario() != "");
     *mutant = false;

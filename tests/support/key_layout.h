@@ -1,8 +1,10 @@
 // Sets EngineConfig::stores_keys in each EngineWorld and QuietCluster that is created while a
-// KeyLayout exists. CAPSTAN_TEST_KEY_LAYOUT=1 does so for a whole run.
+// KeyLayout exists. CAPSTAN_TEST_KEY_LAYOUT=1 does so for a whole run. With the value `heal`, an
+// EngineWorld starts at cluster version 4, and begins to convert its rows before its first heal.
 #pragma once
 
 #include <cstdlib>
+#include <string_view>
 
 namespace capstan::test {
 
@@ -15,6 +17,10 @@ class KeyLayout {
 
   static bool is_selected() {
     return instances_ > 0 || std::getenv("CAPSTAN_TEST_KEY_LAYOUT") != nullptr;
+  }
+  static bool converts_at_heal() {
+    const char* value = std::getenv("CAPSTAN_TEST_KEY_LAYOUT");
+    return instances_ == 0 && value != nullptr && std::string_view(value) == "heal";
   }
 
  private:

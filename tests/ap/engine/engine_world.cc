@@ -31,8 +31,12 @@ struct EngineWorld::Node final : Sender {
   std::unique_ptr<Engine> engine;
 };
 
-EngineWorld::EngineWorld(std::size_t nodes, Durability durability, std::size_t memtable_bytes_max)
-    : durability_(durability), memtable_bytes_max_(memtable_bytes_max), first_(nodes) {
+EngineWorld::EngineWorld(std::size_t nodes, Durability durability, std::size_t memtable_bytes_max,
+                         ClusterVersion version)
+    : cluster_version(KeyLayout::converts_at_heal() ? ClusterVersion::k4 : version),
+      durability_(durability),
+      memtable_bytes_max_(memtable_bytes_max),
+      first_(nodes) {
   set_trace_level(Level::kOff);
   for (std::size_t i = 0; i < nodes; ++i) newcomer();
   for (std::size_t i = 0; i < nodes; ++i) start(i);
@@ -162,7 +166,13 @@ void EngineWorld::cut(std::vector<std::set<std::size_t>> sides) {
   closed_told_ = false;
 }
 
-void EngineWorld::heal() { sides_.clear(); }
+void EngineWorld::heal() {
+  if (cluster_version == ClusterVersion::k4 && std::exchange(converts_at_heal_, false)) {
+    cluster_version = ClusterVersion::kNewest;
+    run(2);
+  }
+  sides_.clear();
+}
 
 void EngineWorld::set_clock_error(std::size_t node, Micros error) {
   nodes_[node]->clock_error = error;

@@ -26,7 +26,8 @@ using capstan::test::KeyLayout;
 class EngineWorld {
  public:
   explicit EngineWorld(std::size_t nodes, Durability durability = Durability::kSync,
-                       std::size_t memtable_bytes_max = SIZE_MAX);
+                       std::size_t memtable_bytes_max = SIZE_MAX,
+                       ClusterVersion version = ClusterVersion::kNewest);
   ~EngineWorld();
 
   Engine& engine(std::size_t i);
@@ -83,8 +84,8 @@ class EngineWorld {
   void stop(std::size_t node);  // orderly; then start() again
   StatusResult status(std::size_t node);
   std::uint64_t frames() const { return frames_sent_; }
-  ClusterVersion cluster_version = ClusterVersion::kNewest;
-  const bool stores_keys = KeyLayout::is_selected();
+  ClusterVersion cluster_version;
+  const bool stores_keys = KeyLayout::is_selected();     // from cluster version 5
   std::size_t sync_deleted_keys = kCollectedDeletesMax;  // from each node's next start
   // Called with each message that is sent.
   std::function<void(std::size_t from, const Message& message)> on_send;
@@ -97,6 +98,7 @@ class EngineWorld {
   Now now(const Node& node) const;
   bool passes(std::size_t a, std::size_t b) const;
 
+  bool converts_at_heal_ = KeyLayout::converts_at_heal();
   Durability durability_;
   std::size_t memtable_bytes_max_ = SIZE_MAX;
   Rng rng_{1};

@@ -19,6 +19,12 @@
 
 namespace capstan::ap::test {
 
+inline ImportSource::Target import_target(EngineWorld& world, std::size_t node) {
+  const auto state = std::get<ImportResult>(world.get(node, ImportRequest{}).body);
+  Reader held(state.held);
+  return {read_vector(held), state.stores_keys};
+}
+
 // A copy of a node's store.
 class FormerStore {
  public:
@@ -31,29 +37,26 @@ class FormerStore {
 
   std::vector<ImportRequest> requests(EngineWorld& world, std::size_t to,
                                       std::size_t slice_bytes = kSyncSliceBytes) const {
-    const Reply state = world.get(to, ImportRequest{});
-    Reader held(std::get<ImportResult>(state.body).held);
     std::vector<ImportRequest> all;
     const auto keep = [&](const ImportRequest& request) {
       all.push_back(request);
       return true;
     };
-    REQUIRE(ImportSource::open(*view_, read_vector(held))->each_request(1, keep, slice_bytes));
+    REQUIRE(
+        ImportSource::open(*view_, import_target(world, to))->each_request(1, keep, slice_bytes));
     return all;
   }
 
   // The entries of the conflict log that an import adds if all keys have moved.
   std::vector<Loss> stranded(EngineWorld& world, std::size_t to,
                              const ImportSource::LostFilter& keep_lost = nullptr) const {
-    const Reply state = world.get(to, ImportRequest{});
-    Reader held(std::get<ImportResult>(state.body).held);
     std::string bytes;
     const auto keep = [&](const ImportRequest& request) {
       bytes += request.bytes;
       return true;
     };
     const auto has_moved = [](const std::string&) { return true; };
-    REQUIRE(ImportSource::open(*view_, read_vector(held), has_moved, keep_lost)
+    REQUIRE(ImportSource::open(*view_, import_target(world, to), has_moved, keep_lost)
                 ->each_conflict_request(1, keep));
     return unpack_losses(bytes).value_or(std::vector<Loss>());
   }
@@ -61,9 +64,7 @@ class FormerStore {
   // Sends the entries of the conflict log, as an import does first if no key has moved.
   void send_conflicts(EngineWorld& world, std::size_t to,
                       const ImportSource::LostFilter& keep_lost) const {
-    const Reply state = world.get(to, ImportRequest{});
-    Reader held(std::get<ImportResult>(state.body).held);
-    REQUIRE(ImportSource::open(*view_, read_vector(held), nullptr, keep_lost)
+    REQUIRE(ImportSource::open(*view_, import_target(world, to), nullptr, keep_lost)
                 ->each_conflict_request(2, [&](const ImportRequest& request) {
                   return world.get(to, request).outcome != Outcome::kFailed;
                 }));

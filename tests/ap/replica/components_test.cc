@@ -54,7 +54,7 @@ struct Parts {
   Zones zones{options, peers};
   CausalState causal;
   CellStore cells{table, journal};
-  KeyStore keys{options, table, journal, causal, cells};
+  KeyStore keys{table, journal, causal, cells};
   DeltaBuffer buffer;
   ProvisionalWrites provisional;
   ExposedWrites exposed{provisional};
@@ -211,7 +211,7 @@ TEST_CASE_FIXTURE(Parts, "ap LocalWriter, Rebuild, WalReplay: a salvaged write r
                     p.keys, p.editor);
     rebuild.load();
     WalReplay(p.table, p.peers, p.causal, p.provisional, p.exposed, rebuild, p.applier,
-              p.cells.books().log())
+              p.cells.books().log(), p.keys, {})
         .run(recovered);
     rebuild.tick();
     CHECK(rebuild.has_salvage());  // the peer has not been heard yet

@@ -1,0 +1,231 @@
+// The rows of a conversion in kKeySpace (notation: core/util/coding.h):
+//
+//   'c'        u8 rows remain, vector of the writes at the beginning
+//   'o', key   empty; the key has yet to be published
+#include "ap/legacy/conversion.h"
+
+#include <algorithm>
+#include <utility>
+#include <vector>
+
+#include "ap/key/mutants.h"
+#include "ap/key/row_place.h"
+#include "ap/legacy/row_key.h"
+#include "ap/wire/packed.h"
+#include "core/storage/memory_base.h"
+#include "core/util/check.h"
+#include "core/util/concat.h"
+
+namespace capstan::ap::legacy {
+namespace {
+
+constexpr ByteView kConversionRow = "c", kUnpublishedPrefix = "o", kUnpublishedEnd = "p";
+constexpr std::size_t kRowsPerStep = 1024;  // they take a few milliseconds
+constexpr std::size_t kRowsPerKey = 3;      // the cost of opening and saving a key
+constexpr std::size_t kRowsPerRead = 128;   // a larger key is converted before it is read
+
+struct ConversionState {
+  bool has_rows = false;
+  VersionVector known;
+};
+
+std::optional<ConversionState> stored_state(const Table& table) {
+  const std::optional<std::string> row = table.get(kKeySpace, kConversionRow);
+  if (!row) return std::nullopt;
+  Reader in(*row);
+  ConversionState state{in.u8() != 0, read_vector(in)};
+  CAPSTAN_ASSERT(in.done());  // the backend has verified the checksum
+  return state;
+}
+
+void store_state(Table& table, const ConversionState& state) {
+  std::string row;
+  put_u8(row, state.has_rows ? 1 : 0);
+  put_vector(row, state.known);
+  table.put(kKeySpace, kConversionRow, row);
+}
+
+struct Loaded {
+  RowKey::Rows rows;
+  bool is_pending = false;
+};
+
+// Adds the next rows to a key that is absent or has old rows.
+Loaded load_rows(const Table& table, const VersionVector& known, StoredKey& key,
+                 std::size_t limit) {
+  RowKey rows(table, std::string(key.name()), &known);
+  Loaded loaded;
+  if (key.is_empty()) {
+    RowKey::Survey survey = rows.survey();
+    loaded.is_pending = survey.is_pending;
+    key.notes().changed = survey.changed;
+    key.rules().load_head(std::move(survey.head), std::move(survey.freed));
+  }
+  loaded.rows = rows.first_rows(limit);
+  rows.load(loaded.rows, key.head().retained(), key.rules());
+  key.notes().has_old_rows = !loaded.rows.is_last;
+  if (loaded.rows.is_last && key.cells().get(kOwnCell).exists(key.head().visible())) {
+    const Cell& own = *rows.own_row();
+    key.notes().create = own.create;
+    key.notes().mod = own.mod;
+    key.notes().version = own.version;
+  }
+  return loaded;
+}
+
+}  // namespace
+
+bool has_unconverted_rows(const Table& table) {
+  return stored_state(table).value_or(ConversionState()).has_rows;
+}
+
+void add_unconverted_rows(const Table& table, StoredKey& key) {
+  if (!key.is_empty() && !key.notes().has_old_rows) return;
+  const std::optional<ConversionState> state = stored_state(table);
+  if (!state || !state->has_rows) return;
+  key.notes().has_old_rows = !load_rows(table, state->known, key, SIZE_MAX).rows.rows.empty();
+  key.notes().has_score_tree = false;
+}
+
+void read_as_keys(Table& table, const VersionVector& known) { store_state(table, {true, known}); }
+
+std::pair<std::string, KeyState> salvaged_key(const std::string& row, const Cell& cell,
+                                              const std::optional<Cell>& expiry) {
+  const MemoryBase nothing;
+  Table table(nothing);
+  std::string name = key_for_row(row);
+  if (expiry) table.put(Space::kCell, expiry_name(name), encode_cell(*expiry));
+  table.put(Space::kCell, row, encode_cell(cell));
+  RowKey rows(table, name, nullptr);
+  KeyState state{rows.survey().head, {}};
+  KeyUpkeep upkeep;
+  rows.load(rows.first_rows(SIZE_MAX), state.head.retained(), {state.head, state.cells, upkeep});
+  return {std::move(name), std::move(state)};
+}
+
+void Conversion::load() {
+  const std::optional<ConversionState> state = stored_state(table_);
+  if (!state) return;
+  known_ = state->known;
+  keys_.set_unconverted(*this, state->has_rows);
+  if (state->has_rows) index_by_key();
+  table_.scan(kKeySpace, kUnpublishedPrefix, kUnpublishedEnd, [this](ByteView, ByteView) {
+    has_unpublished_ = true;
+    return false;
+  });
+}
+
+// A key has one bucket, and its rows had many. A write that only a bucket has seen therefore makes
+// its key pending.
+void Conversion::begin() {
+  CAPSTAN_ASSERT(!keys_.is_active() && !writer_.has_batch());
+  const bool is_empty = causal_.joined_vector().empty();
+  causal_.forget_ahead();
+  keys_.activate();
+  cells_.books().log().tell_elements_apart();
+  if (is_empty) return;
+  store_state(table_, {true, causal_.vector()});
+  load();
+}
+
+void Conversion::index_by_key() {
+  if (key_mutants::index_keeps_rows) return;
+  cells_.rename_index([](const std::string& row) {
+    return is_about_users(row) ? std::nullopt : std::optional(key_for_row(row));
+  });
+}
+
+std::size_t Conversion::move_rows(const std::string& key, std::size_t limit) {
+  KeyEdit edit(keys_, key, {KeyEdit::Source::kConversion});
+  if (!edit.key().is_empty() && !edit.key().notes().has_old_rows) return 0;
+  const Loaded loaded = load_rows(table_, known_, edit.key(), limit);
+  edit.commit();
+  if (keys_.is_trial()) return 0;
+  if (loaded.is_pending && !key_mutants::pending_key_unpublished) publish_later(key);
+  cells_.erase_converted(loaded.rows.rows);
+  for (const auto& [row, cell] : loaded.rows.rows) {
+    // No cell will tell the status of these writes.
+    for (const Sibling& one : cell.siblings.all()) cells_.books().merged(one.dot);
+  }
+  if (loaded.rows.is_last) wanted_.erase(key);
+  return loaded.rows.is_last ? std::min(loaded.rows.rows.size(), limit - 1) : limit;
+}
+
+void Conversion::convert_some() {
+  for (std::size_t left = kRowsPerStep; left > 0;) {
+    std::optional<std::string> row;
+    const auto take = [&](ByteView name, ByteView) {
+      if (!is_about_users(name)) row = name;
+      return !row;
+    };
+    if (wanted_.empty()) table_.scan(Space::kCell, next_row_, {}, take);
+    if (wanted_.empty() && !row) {
+      store_state(table_, {false, known_});
+      return keys_.set_unconverted(*this, false);
+    }
+    const std::string key = row ? key_for_row(*row) : *wanted_.begin();
+    if (row) next_row_ = *std::move(row);
+    left -= std::min(left, move_rows(key, kRowsPerStep) + kRowsPerKey);
+  }
+}
+
+bool Conversion::is_ready(const KeyBounds& bounds) {
+  if (!keys_.has_rows() || !bounds.single || is_element(bounds.from) || bounds.from.empty()) {
+    return true;
+  }
+  if (wanted_.contains(bounds.from)) return false;
+  std::size_t rows = 0;
+  table_.scan(Space::kCell, collections_from(bounds.from), collections_from(bounds.from + '\0'),
+              [&](ByteView, ByteView) { return ++rows <= kRowsPerRead; });
+  if (rows <= kRowsPerRead) return true;
+  wanted_.insert(bounds.from);
+  return false;
+}
+
+bool Conversion::has_published(const KeyHead& head) const {
+  return std::ranges::any_of(head.writers(), [&](const KeyHead::Writer& one) {
+    return one.converted && one.actor.node == causal_.node();
+  });
+}
+
+void Conversion::publish_later(ByteView key) {
+  table_.put(kKeySpace, concat(kUnpublishedPrefix, key), {});
+  has_unpublished_ = true;
+}
+
+void Conversion::merged(const StoredKey& key, const KeyArrival& arrival) {
+  const auto is_new = [&](const KeyHead::Writer& one) {
+    return one.converted && !arrival.we_saw.covers({one.actor, one.converted});
+  };
+  if (std::ranges::any_of(arrival.state.head.writers(), is_new) && !has_published(key.head()) &&
+      !key_mutants::publication_unanswered) {
+    publish_later(key.name());
+  }
+}
+
+// A large key that is half converted waits for its last step.
+void Conversion::publish_some() {
+  constexpr std::size_t kKeysPerStep = kRowsPerStep / kRowsPerKey;
+  std::vector<std::string> keys;
+  table_.scan(kKeySpace, kUnpublishedPrefix, kUnpublishedEnd, [&](ByteView row, ByteView) {
+    keys.emplace_back(row.substr(kUnpublishedPrefix.size()));
+    return keys.size() < kKeysPerStep;
+  });
+  has_unpublished_ = keys.size() == kKeysPerStep;
+  for (const std::string& key : keys) {
+    const StoredKey stored(KeyRows(std::as_const(table_)), key);
+    has_unpublished_ |= stored.notes().has_old_rows;
+    if (stored.notes().has_old_rows) continue;
+    if (!has_published(stored.head())) editor_.publish_conversion(key);
+    table_.erase(kKeySpace, concat(kUnpublishedPrefix, key));
+    writer_.close_batch_if_large();
+  }
+}
+
+bool Conversion::step(bool may_write) {
+  if (keys_.has_rows()) convert_some();
+  if (has_unpublished_ && may_write) publish_some();
+  return is_running();
+}
+
+}  // namespace capstan::ap::legacy

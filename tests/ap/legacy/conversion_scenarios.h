@@ -1,0 +1,107 @@
+// Directed histories of engines that convert their rows into keys (ap/legacy/conversion.h). Each
+// returns what went wrong, or nothing.
+#pragma once
+
+#include <cstddef>
+#include <string>
+
+#include "tests/ap/engine/renewal_scenarios.h"
+
+namespace capstan::ap::test {
+
+// Three engines at cluster version 4. They convert their stores after upgrade().
+struct RowWorld : KeyLayout, EngineWorld {
+  RowWorld() : EngineWorld(3, Durability::kSync, SIZE_MAX, ClusterVersion::k4) {}
+
+  void upgrade(int ticks = 20) {
+    cluster_version = ClusterVersion::k5;
+    run(ticks);
+  }
+};
+
+inline std::string marks_meet_renewal_after_conversion() {
+  RowWorld world;
+  const std::string renew = "expire h 3600; expire n 3600; expire s 3600";
+  redis(world, 0, "hset h a 1; hincrby h b 2; incrby n 5; set s v; expire h 1; expire n 1");
+  redis(world, 0, "expire s 1");
+  world.run(50);
+  world.cut({{0, 1}, {2}});
+  redis(world, 2, renew);
+  world.run(4 * kSecondTicks);
+  world.upgrade();
+  if (redis(world, 0, "exists h n s") != "0") return "the conversion has revived a key";
+  return expect_everywhere(world, "hgetall h; get n; get s", "a 1 b 2; 5; v");
+}
+
+inline std::string unreplicated_rows_are_converted() {
+  RowWorld world;
+  redis(world, 0, "sadd s old gone; hset h f 1; expire h 3600");
+  world.run(kSecondTicks);
+  world.cut({{0, 1}, {2}});
+  redis(world, 2, "sadd s new; srem s gone; persist h; rpush l a b");
+  world.upgrade();
+  return expect_everywhere(world, "smembers s; pttl h; lrange l 0 -1", "new old; -1; a b");
+}
+
+// The sweep of the large set has only begun when its seal is converted.
+inline std::string seal_is_converted() {
+  RowWorld world;
+  world.run(kSecondTicks);
+  world.cut({{0, 1}, {2}});
+  fill_set(world, 0, "s", 6000);
+  redis(world, 0, "pexpire s 100");
+  redis(world, 2, "sadd s late");
+  world.crash(1);
+  world.run(8);
+  world.heal();
+  world.run(5);
+  world.upgrade();
+  world.start(1);
+  return expect_everywhere(world, "smembers s; pttl s", "late; -1");
+}
+
+inline std::string deferred_delete_is_converted() {
+  RowWorld world;
+  fill_set(world, 0, "s", 6000);
+  world.run(kSecondTicks);
+  world.cut({{0, 1}, {2}});
+  redis(world, 2, "sadd s late");
+  redis(world, 0, "del s");
+  world.upgrade();
+  if (redis(world, 0, "scard s") != "0") return "the conversion has revived the set";
+  return expect_everywhere(world, "smembers s", "late");
+}
+
+inline std::string edit_meets_renewal_after_conversion() {
+  RowWorld world;
+  redis(world, 0, "set s old ex 4");
+  world.run(20);
+  world.cut({{0, 1}, {2}});
+  redis(world, 2, "expire s 3600");
+  redis(world, 0, "append s new");
+  world.upgrade();
+  return expect_everywhere(world, "get s", "oldnew");
+}
+
+// Node 2 has the total of a field at the edge of a delete, and the others have only a later one.
+inline std::string replicas_convert_differently() {
+  RowWorld world;
+  for (int i = 0; i < 30; ++i) {
+    std::string fields = "hset h";
+    for (int n = 0; n < 200; ++n) fields += " a" + std::to_string(200 * i + n) + " v";
+    redis(world, 0, fields);
+  }
+  redis(world, 0, "hincrby h z 10");
+  world.run(kSecondTicks);
+  world.cut({{0, 1}, {2}});
+  world.run(1);
+  redis(world, 0, "hincrby h z 1");
+  redis(world, 1, "del h");
+  world.run(2);
+  world.upgrade();
+  world.heal();
+  world.run(8 * kSecondTicks);
+  return expect_everywhere(world, "hgetall h", redis(world, 0, "hgetall h"));
+}
+
+}  // namespace capstan::ap::test
