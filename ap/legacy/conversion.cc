@@ -137,7 +137,7 @@ void Conversion::index_by_key() {
 
 std::size_t Conversion::move_rows(const std::string& key, std::size_t limit) {
   KeyEdit edit(keys_, key, {KeyEdit::Source::kConversion});
-  if (!edit.key().is_empty() && !edit.key().notes().has_old_rows) return 0;
+  CAPSTAN_ASSERT(edit.key().is_empty() || edit.key().notes().has_old_rows);
   const Loaded loaded = load_rows(table_, known_, edit.key(), limit);
   edit.commit();
   if (keys_.is_trial()) return 0;

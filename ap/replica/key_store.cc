@@ -118,13 +118,19 @@ std::shared_ptr<StoredKey> KeyStore::open(ByteView key) const {
 
 std::shared_ptr<StoredKey> KeyStore::open_for_change(ByteView key, bool as_stored) {
   if (!has_rows_) return open(key);
-  const auto is_named = [&](const auto& one) { return one->name() == key; };
-  const auto cached = std::ranges::find_if(open_, is_named);
-  std::shared_ptr<StoredKey> stored = cached != open_.end() ? *cached : nullptr;
-  if (stored && !stored->is_empty() && !stored->notes().has_old_rows) return stored;
-  if (stored) open_.erase(cached);
-  if (!as_stored) unconverted_->convert(key);
-  return open_.emplace_back(std::make_shared<StoredKey>(table_, kKeySpace, key));
+  const auto is_converted = [](const StoredKey& one) {
+    return !one.is_empty() && !one.notes().has_old_rows;
+  };
+  std::erase_if(open_, [&](const auto& one) { return one->name() == key && !is_converted(*one); });
+  if (std::ranges::any_of(open_, [&](const auto& one) { return one->name() == key; })) {
+    return open(key);
+  }
+  auto stored = std::make_shared<StoredKey>(table_, kKeySpace, key);
+  if (!as_stored && !is_converted(*stored)) {
+    unconverted_->convert(key);
+    stored = std::make_shared<StoredKey>(table_, kKeySpace, key);
+  }
+  return open_.emplace_back(std::move(stored));
 }
 
 bool KeyStore::has_deadlines_or_markers() const {

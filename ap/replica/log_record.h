@@ -29,7 +29,7 @@ enum class RecordKind : std::uint8_t {
   kVoter = 12,        // kMark: the row kVoterName; needs cluster version 3
   kConflicts = 13,    // kMark: entries of another conflict log; needs cluster version 4
   kAfterMerge = 14,   // kDelta: as kLocal, but it follows the next merge (ap/replica/key_merger.h)
-  kStoresKeys = 15,   // kMark: the conversion begins (ap/legacy/conversion.h)
+  kStoresKeys = 15,   // kMark: the conversion begins or ends (ap/legacy/conversion.h)
 };
 
 // Numbers in a kInUse record, which release 0.1.0 ignores. An even number ends the provisional
@@ -40,6 +40,8 @@ inline constexpr std::uint64_t kRebuildEnds = 3;
 inline constexpr std::uint64_t kGapRecovered = 5;
 // The actor's next batch ends in the middle of a request.
 inline constexpr std::uint64_t kBatchContinues = 9;
+// In a kStoresKeys record, in place of 0.
+inline constexpr std::uint64_t kConversionEnds = 1;
 
 // What a slice meant to the replica that received it.
 struct SliceContext {

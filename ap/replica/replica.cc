@@ -67,7 +67,11 @@ bool Replica::convert(bool may_write) {
     use_keys();
     if (keys_.has_rows()) editor_.delete_writes(collection_name({}, DataType::kLease), {});
   }
-  return is_converting() && conversion_.step(may_write && !is_publishing());
+  if (!is_converting()) return false;
+  if (conversion_.step(may_write && !is_publishing())) return true;
+  // Heartbeats describe the state at the last record.
+  journal_.log_mark(mark_of(RecordKind::kStoresKeys, actor(), kConversionEnds));
+  return false;
 }
 
 void Replica::tick() {

@@ -25,7 +25,7 @@ Dot gap_mark(const RecoveredRecord& record) {
 bool begins_keys(const RecoveredRecord& record) {
   if (record.type != RecordType::kMark) return false;
   const Result<LogRecord> mark = read_record(record);
-  return mark && mark->kind == RecordKind::kStoresKeys;
+  return mark && mark->kind == RecordKind::kStoresKeys && !mark->dot;
 }
 
 Delta delta_of(const LogRecord& record) {
@@ -128,7 +128,7 @@ void WalReplay::replay(const LogRecord& record, bool after_gap) {
     case RecordKind::kAllHeeded:
       return exposed_.clear();
     case RecordKind::kStoresKeys:
-      if (!keys_.is_active()) use_keys_();
+      if (!keys_.is_active() && !record.dot) use_keys_();
       return;
     case RecordKind::kEpisode:
       return keep_episode(table_, record.episode);
