@@ -252,9 +252,10 @@ bool Engine::State::sweep() {
   return prepared;
 }
 
-// A conversion changes no read, so a mode switch does not pause it. Its peers may wait for it.
+// A conversion changes no read, so neither a mode switch nor a handover pauses it. Peers that have
+// begun theirs take no rows.
 bool Engine::State::convert() {
-  if (stop != Stop::kNo || !checkpointer.has_room() || wal.pressure().congested()) return false;
+  if (stop >= Stop::kMark || !checkpointer.has_room() || wal.pressure().congested()) return false;
   const bool stored_keys = replica.stores_keys();
   const bool has_more = replica.convert(disk.deletes_allowed());
   if (replica.stores_keys() != stored_keys) reclaimer.forget_all();

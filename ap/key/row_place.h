@@ -9,7 +9,7 @@
 //   a marker of a remove-wins set    a key beside the set       'm', then the marker's name
 //
 // A lease is a set member, so that a keep-alive of one grant outlasts the expiry of another. A
-// converted lease has the element 't' alone, and its TTL as the value.
+// converted lease has 't' and the dot of its grant, and its TTL as the value.
 //
 // The markers have a key of their own, because they outlast a delete of their set. A generation
 // (datatypes/key_removal.h) has no place.

@@ -1,7 +1,7 @@
 // The rows of a conversion in kKeySpace (notation: core/util/coding.h):
 //
 //   'c'        u8 rows remain, vector of the writes at the beginning
-//   'o', key   empty; the key has yet to be published
+//   'o', key   the key has yet to be published; the value is the TTL of a lease in seconds, or empty
 #include "ap/legacy/conversion.h"
 
 #include <algorithm>
@@ -43,6 +43,15 @@ void store_state(Table& table, const ConversionState& state) {
   put_u8(row, state.has_rows ? 1 : 0);
   put_vector(row, state.known);
   table.put(kKeySpace, kConversionRow, row);
+}
+
+// The TTL of a lease whose grant comes from a row.
+std::optional<std::string> converted_grant(const StoredKey& key) {
+  std::optional<std::string> granted;
+  if (!is_lease(key.name())) return granted;
+  key.cells().each(place_of(key.name()).element, key.head().visible(),
+                   [&](ByteView, const KeyCell& cell) { return !(granted = cell.reg.value); });
+  return granted;
 }
 
 struct Loaded {
@@ -188,8 +197,9 @@ bool Conversion::has_published(const KeyHead& head) const {
   });
 }
 
-void Conversion::publish_later(ByteView key) {
-  table_.put(kKeySpace, concat(kUnpublishedPrefix, key), {});
+void Conversion::publish_later(ByteView key, ByteView granted) {
+  const std::string row = concat(kUnpublishedPrefix, key);
+  if (!granted.empty() || !table_.get(kKeySpace, row)) table_.put(kKeySpace, row, granted);
   has_unpublished_ = true;
 }
 
@@ -201,22 +211,44 @@ void Conversion::merged(const StoredKey& key, const KeyArrival& arrival) {
       !key_mutants::publication_unanswered) {
     publish_later(key.name());
   }
+  const std::optional<std::string> granted = converted_grant(key);
+  const auto is_grant = [](const auto& cell) { return cell.second.reg.is_value(); };
+  if (granted && std::ranges::any_of(arrival.state.cells, is_grant)) {
+    publish_later(key.name(), *granted);
+  }
+}
+
+// In rows, a second grant of an ID has replaced the first one. It can have expired although the
+// first one is kept alive.
+void Conversion::keep_grant(const std::string& lease, const std::string& granted) {
+  const std::string element = place_of(lease).element;
+  std::shared_ptr<const StoredKey> key = keys_.read(lease);
+  const KeyView view = key->view(keys_.clock());
+  if (key->cells().count(element.front(), view.visible()) > 0 ||
+      view.deadline() == KeyTtl::kNoDeadline || key_mutants::replaced_grant_lost) {
+    return;
+  }
+  const std::int64_t deadline = view.deadline(), id = view.lease();
+  key.reset();
+  editor_.add(lease, element + granted, 0, CounterKind::kInteger);
+  editor_.renew(lease, deadline, id);
 }
 
 // A large key that is half converted waits for its last step.
 void Conversion::publish_some() {
   constexpr std::size_t kKeysPerStep = kRowsPerStep / kRowsPerKey;
-  std::vector<std::string> keys;
-  table_.scan(kKeySpace, kUnpublishedPrefix, kUnpublishedEnd, [&](ByteView row, ByteView) {
-    keys.emplace_back(row.substr(kUnpublishedPrefix.size()));
+  std::vector<std::pair<std::string, std::string>> keys;
+  table_.scan(kKeySpace, kUnpublishedPrefix, kUnpublishedEnd, [&](ByteView row, ByteView granted) {
+    keys.emplace_back(row.substr(kUnpublishedPrefix.size()), granted);
     return keys.size() < kKeysPerStep;
   });
   has_unpublished_ = keys.size() == kKeysPerStep;
-  for (const std::string& key : keys) {
+  for (const auto& [key, granted] : keys) {
     const StoredKey stored(KeyRows(std::as_const(table_)), key);
     has_unpublished_ |= stored.notes().has_old_rows;
     if (stored.notes().has_old_rows) continue;
     if (!has_published(stored.head())) editor_.publish_conversion(key);
+    if (!granted.empty()) keep_grant(key, granted);
     table_.erase(kKeySpace, concat(kUnpublishedPrefix, key));
     writer_.close_batch_if_large();
   }

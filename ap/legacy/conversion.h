@@ -65,7 +65,8 @@ class Conversion final : private KeyStore::Unconverted {
   // Returns the number of rows, which is `limit` unless the key is complete.
   std::size_t move_rows(const std::string& key, std::size_t limit);
   void convert_some();
-  void publish_later(ByteView key);
+  void publish_later(ByteView key, ByteView granted = {});
+  void keep_grant(const std::string& lease, const std::string& granted);
   void publish_some();
   bool has_published(const KeyHead& head) const;
 

@@ -7,6 +7,7 @@
 #include "ap/key/mutants.h"
 #include "ap/key/row_place.h"
 #include "ap/replica/expiry_mark.h"
+#include "ap/wire/packed.h"
 #include "core/util/concat.h"
 #include "core/util/sliced_task.h"
 #include "datatypes/expiry.h"
@@ -180,7 +181,7 @@ void RowKey::add_row(ByteView row, const Cell& cell, Writes& writes, Survey& sur
     if (!has_cell && !is_expiry_row && (is_markers_ || is_beginning(write))) return;
     writes.add(write);
     const bool is_mark = !is_expiry(row) && cell.siblings.find(write) != nullptr;
-    const bool is_unnamed = is_mark || (!has_cell && !is_expiry_row);
+    const bool is_unnamed = is_mark || is_lease(row) || (!has_cell && !is_expiry_row);
     if (is_unnamed) writes.raise(&Writer::repaired, write);
     survey.is_pending |= is_unnamed || (known_ != nullptr && !known_->covers(write));
   });
@@ -218,7 +219,9 @@ std::vector<KeyTtl> RowKey::ttls(const Writes& writes, Survey& survey) const {
     survey.is_pending |= has_ended || is_suspended || time.expired || time.continues;
     if (has_ended) continue;
     KeyTtl ttl{one.dot, time.ms < kNever ? time.ms : KeyTtl::kNoDeadline, time.lease};
-    ttl.string = time.content && time.content == content() ? origin() : time.lineage();
+    const bool is_of_string = time.content ? time.content == content()
+                                           : time.expired && time.expired->covers(content());
+    ttl.string = is_of_string ? origin() : time.lineage();
     if (is_suspended) ttl.deadline = std::exchange(ttl.lease, 0);
     DotSpans held;
     for (const auto& [actor, of] : writes) {
@@ -235,6 +238,7 @@ std::vector<KeyTtl> RowKey::ttls(const Writes& writes, Survey& survey) const {
       }
       held.add(span);
     }
+    if (time.fits_any_content() && content()) held.add(span_of(content()));
     if (!key_mutants::converted_ttl_holds_nothing) ttl.held = writes.without_hidden(held);
     all.push_back(std::move(ttl));
   }
@@ -329,8 +333,10 @@ KeyCell RowKey::cell_of(ByteView row, const Cell& from, const DotSpans& retained
 
 void RowKey::load(const Rows& rows, const DotSpans& retained, ReplicatedKey key) const {
   for (const auto& [row, cell] : rows.rows) {
-    const std::optional<std::string> element = element_of(row);
-    if (element) key.load_cell(*element, cell_of(row, cell, retained));
+    std::optional<std::string> element = element_of(row);
+    if (!element) continue;
+    if (is_lease(row)) put_dot(*element, cell.tag.dot);
+    key.load_cell(*element, cell_of(row, cell, retained));
   }
 }
 

@@ -8,8 +8,9 @@
 //     what a mark or a seal hides              expired writes
 //     what a deferred delete has seen          deleted writes
 //     a retired generation                     nothing
+//     a lease                                  a cell for its last grant, beside concurrent ones
 //
-// The last four make the key pending. Two replicas can have different results for a pending key
+// The last five make the key pending. Two replicas can have different results for a pending key
 // although they have the same writes (ap/legacy/conversion.h).
 //
 // Invariants: a register without its value is never visible. If no replica finds a key pending,

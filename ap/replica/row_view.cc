@@ -48,7 +48,7 @@ Cell lease_row_of(const StoredKey& lease) {
   Cell row;
   const std::string prefix = place_of(lease.name()).element;
   lease.cells().each(prefix, lease.head().visible(), [&](ByteView element, const KeyCell& cell) {
-    const bool is_converted = element == prefix;
+    const bool is_converted = cell.reg.value.has_value();
     row.tag = is_converted ? cell.reg.tag : LwwTag{{2}, cell.slots.front().dot()};
     row.value = is_converted ? ByteView(*cell.reg.value) : element.substr(prefix.size());
     return false;

@@ -99,6 +99,7 @@ TEST_CASE("mutants: every broken rule of the conversion to keys is caught") {
       {&seal_unconverted, ap::test::seal_is_converted},
       {&deferred_delete_unconverted, ap::test::deferred_delete_is_converted},
       {&converted_edit_loses_origin, ap::test::edit_meets_renewal_after_conversion},
+      {&replaced_grant_lost, ap::test::second_grant_is_converted},
       {&pending_key_unpublished, ap::test::replicas_convert_differently},
       {&publication_unanswered, ap::test::replicas_convert_differently}};
   std::size_t position = 0;

@@ -83,6 +83,22 @@ inline std::string edit_meets_renewal_after_conversion() {
   return expect_everywhere(world, "get s", "oldnew");
 }
 
+inline std::string second_grant_is_converted() {
+  RowWorld world;
+  world.get(0, LeaseGrantRequest{.ttl = 2, .id = 7});
+  world.get(0, PutRequest{.key = "k", .value = "v", .lease = 7});
+  world.run(5);
+  world.cut({{0, 1}, {2}});
+  for (int second = 0; second < 14; ++second) {
+    if (second == 3) world.get(2, LeaseGrantRequest{.ttl = 2, .id = 7});
+    if (second == 8) world.upgrade();
+    if (second == 9) world.heal();
+    world.get(0, LeaseKeepAliveRequest{7});
+    world.run(kSecondTicks);
+  }
+  return world.read(2, "k") == "v" ? "" : "the key has expired";
+}
+
 // Node 2 has the total of a field at the edge of a delete, and the others have only a later one.
 inline std::string replicas_convert_differently() {
   RowWorld world;
