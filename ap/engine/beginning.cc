@@ -45,6 +45,7 @@ bool Beginning::advance() {
     std::string digest;
     put_u64(digest, replica_.digest().low);
     put_u64(digest, replica_.digest().high);
+    if (replica_.stores_keys()) put_u8(digest, 1);
     table_.put(Space::kMeta, kBeganName, digest);
   } else if (table_.bytes() < kLittleBytes) {
     return false;

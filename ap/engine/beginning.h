@@ -40,6 +40,8 @@ class Beginning {
   bool advance();
 
   // Of a base that was begun so: what it was, equal where the rows were.
+  // It is one byte longer in a store of keys. Members differ in that if cluster version 5 was
+  // activated during the switch.
   static std::optional<std::string> found_in(const Base& base);
   // Whether an engine has run on this store. It must then not be initialized again, even if it was
   // filled by its peers: the WAL builds on the present contents, which may hold unreplicated

@@ -420,7 +420,7 @@ bool Replica::receive(MemberId from, const Beat& beat) {
   stability_.add_claim(from, peer->claim);
   // Two replicas can owe different answers.
   if (beat.vector == vector() && beat.ahead_hash == ahead_hash() && !owes_writes() &&
-      peers_.note_digest(from, beat.digest != digest())) {
+      !wants_keys() && peers_.note_digest(from, beat.digest != digest())) {
     journal_.report({true, "divergence",
                      "equal version vectors with different contents: a replica is corrupted"});
   }

@@ -136,7 +136,13 @@ bool copies_agree(const KeyspaceRule& rule, const std::vector<MemberId>& of) {
     if (copy == rule.copies.end()) return Mutants::on(Mutant::kCopyNotAwaited);
     if (first == nullptr) first = &*copy;
     const bool whole = !copy->digest.empty();  // else it has yet to look at what it holds
-    return (whole && copy->vector == first->vector && copy->digest == first->digest) ||
+    // The digests of two layouts have different sizes (ap/engine/beginning.h).
+    const auto has_layout = [&](const CopyReport& other) {
+      return other.digest.size() == copy->digest.size() && std::ranges::count(of, other.member) > 0;
+    };
+    const CopyReport& peer =
+        rule.returning ? *first : *std::ranges::find_if(rule.copies, has_layout);
+    return (whole && copy->vector == first->vector && copy->digest == peer.digest) ||
            Mutants::on(Mutant::kCopiesNotCompared);
   });
 }
