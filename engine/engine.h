@@ -32,6 +32,10 @@
 
 namespace capstan {
 
+namespace ap {
+class KeyObserver;  // ap/replica/key_observer.h
+}
+
 class ClockOffsets;   // core/util/clock_offsets.h
 class Auth;           // engine/auth.h
 class MemtableUsage;  // engine/memtable_usage.h
@@ -68,6 +72,7 @@ struct EngineConfig {
   std::uint64_t log_retention_bytes = std::uint64_t{2} << 30;
   std::size_t sync_list_keys = kSyncListKeys;            // AP: listed in one turn for a full join
   std::size_t sync_deleted_keys = kCollectedDeletesMax;  // AP: that a full sync lists
+  ap::KeyObserver* key_observer = nullptr;               // AP: for tests
   bool stores_keys = false;                              // AP: see ap::ReplicaOptions
   std::size_t sync_slice_bytes = kSyncSliceBytes;        // AP: of keys and values, about
   std::size_t watch_all_max = kWatchAllMembersMax;       // AP: members; see core/util/limits.h

@@ -18,10 +18,18 @@ capstan_library(capstan_test_support capstan_test_disk capstan_checkout PRIVATE 
 capstan_unit(capstan_test_support all COLD FILES support/doctest_main.cc support/*.cc
   EXCEPT support/fake_*.cc support/fault_f*.cc support/temp_dir.cc support/checkout/*.cc)
 
+capstan_library(capstan_key_oracle capstan_crdt)
+capstan_unit(capstan_key_oracle all FILES crdt/key/oracle.cc)
+target_compile_options(capstan_key_oracle PRIVATE ${CAPSTAN_SIMULATED_OPTIONS})
+capstan_library(capstan_command_forms capstan_net capstan_checkout)
+capstan_unit(capstan_command_forms all FILES laws/commands.cc)
+target_compile_options(capstan_command_forms PRIVATE -O1)
+
 # sim_planted replaces mutants.cc, so that file is a library of its own.
 capstan_library(capstan_no_mutants)
 capstan_unit(capstan_no_mutants all FILES sim/mutants.cc)
-capstan_library(capstan_simulator capstan_test_disk capstan_lab capstan_no_mutants)
+capstan_library(capstan_simulator capstan_test_disk capstan_lab capstan_no_mutants
+  capstan_key_oracle capstan_command_forms)
 capstan_unit(capstan_simulator all FILES sim/*.cc EXCEPT sim/*_test.cc sim/main.cc sim/mutants.cc
   LOCAL kLookAfter)
 target_compile_options(capstan_simulator PRIVATE -O1 -fno-exceptions)
@@ -30,8 +38,9 @@ capstan_library(capstan_ap_harness capstan_test_disk capstan_ap)
 capstan_unit(capstan_ap_harness all FILES ap/*.cc EXCEPT ap/*_test.cc ap/replica/main.cc)
 target_compile_options(capstan_ap_harness PRIVATE -O1 -fno-exceptions)
 
-capstan_library(capstan_key_model capstan_crdt)
-capstan_unit(capstan_key_model all FILES crdt/key/*.cc EXCEPT crdt/key/*_test.cc)
+capstan_library(capstan_key_model capstan_key_oracle)
+capstan_unit(capstan_key_model all FILES crdt/key/*.cc
+  EXCEPT crdt/key/*_test.cc crdt/key/oracle.cc)
 target_compile_options(capstan_key_model PRIVATE ${CAPSTAN_SIMULATED_OPTIONS})
 
 capstan_library(capstan_model capstan_core)
@@ -73,7 +82,7 @@ capstan_test_program(app_tests LINK ${all} ${doctest} FILES app/*.cc
 capstan_test_program(lab_tests LINK ${all} ${doctest} FILES lab/*.cc)
 capstan_test_program(sim_tests LINK ${all} capstan_simulator ${doctest} FILES sim/*_test.cc)
 capstan_test_program(laws_tests LINK ${all} capstan_simulator capstan_ap_harness capstan_test_fakes
-  ${doctest} FILES laws/*.cc)
+  ${doctest} FILES laws/*.cc EXCEPT laws/commands.cc)
 capstan_test_program(clients_tests LINK ${all} capstan_test_fakes ${doctest} FILES clients/*.cc)
 capstan_test_program(model_tests LINK ${core} capstan_model ${doctest} FILES model/*_test.cc)
 capstan_test_program(tidy_tests LINK ${core} ${doctest} FILES tidy/*.cc)

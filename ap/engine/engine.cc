@@ -5,8 +5,6 @@
 #include <utility>
 
 #include "ap/engine/engine_state.h"
-#include "ap/engine/key_data.h"
-#include "ap/engine/leases.h"
 #include "ap/engine/mutants.h"
 #include "core/util/limits.h"
 #include "core/util/trace.h"
@@ -31,6 +29,7 @@ ReplicaOptions replica_options(const EngineConfig& config, PeerStreams& streams)
   out.push_all_max = config.push_all_max;
   out.seed = config.seed;
   out.stores_keys = config.stores_keys;
+  out.key_observer = config.key_observer;
   out.cluster_version = config.cluster_version;
   out.zone = config.zone;
   const GroupId group = ap_group(config.epoch);
@@ -91,7 +90,8 @@ Engine::Engine(EngineConfig config, Base& base, Disk& disk, Sender& sender, Reco
 }
 
 void Engine::expect(std::span<const ByteView> keys) const {
-  if (!state_->replica.stores_keys()) state_->table.expect(Space::kCell, keys);
+  const KeyStore& store = state_->replica.key_store();
+  store.is_active() ? store.expect(keys) : state_->table.expect(Space::kCell, keys);
 }
 
 RowLoader Engine::row_loader() const { return RowLoader(state_->table); }
@@ -232,8 +232,10 @@ bool Engine::State::sweep() {
                     [this](const Member& member) { return membership.reachable(member.id); }));
   const Micros delay = rank == 0 ? 0 : kLeft;
   if (replica.stores_keys()) {
-    if (sweep_keys(upto - delay, rank, may_write))
+    const bool has_room = stop < Stop::kMark && checkpointer.has_room();
+    if (key_reclaimer.advance({upto - delay, rank, may_write, has_room})) {
       next_sweep = clock.now().monotonic + kMillisecond;
+    }
     return may_write;
   }
   const auto may_expire = [&] {
@@ -260,32 +262,6 @@ bool Engine::State::convert() {
   const bool has_more = replica.convert(disk.deletes_allowed());
   if (replica.stores_keys() != stored_keys) reclaimer.forget_all();
   return has_more;
-}
-
-// Returns whether more work may be due.
-bool Engine::State::sweep_keys(Micros upto, std::size_t rank, bool may_write) {
-  if (may_write && !replica.is_publishing()) {
-    for (const std::string& lease : replica.take_merged_leases()) {
-      Executed done;
-      KeyData store(replica, table, done);
-      Leases(store).extend_keys(lease);
-    }
-  }
-  const bool has_work = replica.tombstones() > 0 || replica.may_expire(upto);
-  if (!has_work || stop >= Stop::kMark || !checkpointer.has_room()) return false;
-  if (!table.prepare_scan(Space::kOrder)) return true;
-  const auto is_left_over = [&] {
-    ExpiryStandby::RowsByKey overdue;
-    for (std::string& key :
-         replica.key_store().schedule().due(upto / kMillisecond, ExpiryStandby::kBacklogKeys)) {
-      overdue.emplace(std::move(key), 1);
-    }
-    return standby.may_expire(std::move(overdue), rank, clock.now().monotonic);
-  };
-  // The sync that is being published can hold a renewal.
-  const bool expires = may_write && !replica.is_publishing() && (rank == 0 || is_left_over());
-  const bool has_more = expires && replica.expire_keys(upto);
-  return replica.collect_keys(may_write, rank == 0) || has_more;
 }
 
 // ---- End of a turn ------------------------------------------------------------------------------

@@ -24,6 +24,7 @@
 #include "ap/engine/held_requests.h"
 #include "ap/engine/importer.h"
 #include "ap/engine/job_queue.h"
+#include "ap/engine/key_reclaimer.h"
 #include "ap/engine/level_gate.h"
 #include "ap/engine/marker_sweeper.h"
 #include "ap/engine/names.h"
@@ -79,7 +80,6 @@ struct Engine::State {
   void end_keys();
   bool sweep();
   bool convert();
-  bool sweep_keys(Micros upto, std::size_t rank, bool may_write);
   void advance_publication();
   void finish_merge();
   bool pushes_now();
@@ -135,6 +135,7 @@ struct Engine::State {
   Membership membership;                    // which members are reachable
   MarkResolver marks{replica, table};
   Reclaimer reclaimer{replica, table, marks};
+  KeyReclaimer key_reclaimer{replica, table};
   MarkerSweeper markers{replica};
   ExpiryHorizon horizon;
   Requests requests{replica,

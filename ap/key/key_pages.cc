@@ -36,8 +36,13 @@ CellTally tally_of_cell(ByteView element, const KeyCell& cell, const DotSpans& v
     hash = xxh3(tag.bytes(), hash);
     if (cell.reg.value) hash = xxh3(*cell.reg.value, hash);
   }
-  const CellContents counter = cell.read_counter(visible);
-  if (counter.sum) hash = xxh3(counter.sum->text(), hash + std::to_underlying(counter.kind));
+  if (cell.slots.empty()) return {1, hash};
+  if (const CellContents counter = cell.read_counter(visible); counter.sum) {
+    const std::optional<std::int64_t> narrow = counter.sum->narrow();
+    hash += std::to_underlying(counter.kind);
+    hash =
+        narrow ? xxh3(FieldBuffer(zigzag(*narrow)).bytes(), hash) : xxh3(counter.sum->text(), hash);
+  }
   for (const KeySlot& slot : cell.slots) {
     if (slot.floor(visible) == slot.last) continue;
     const FieldBuffer dot(slot.actor.node.value, slot.actor.incarnation, slot.last.value);
@@ -153,10 +158,14 @@ void KeyPages::set(ByteView element, KeyCell cell) {
   const KeyCell& old = get(element);
   const CellSummary summary = summary_of_cell(cell);
   const CellSummary before = summary_of_cell(old);
-  const CellTally live =
-      tally_of_cell(element, cell, summary.live) - tally_of_cell(element, old, before.live);
-  const CellTally shown =
-      tally_of_cell(element, cell, saved_visible_) - tally_of_cell(element, old, saved_visible_);
+  const bool is_only = root_.height == 0 && root_.live.count == 1 && !before.live.empty();
+  const CellTally was = is_only ? root_.live : tally_of_cell(element, old, before.live);
+  const CellTally is = tally_of_cell(element, cell, summary.live);
+  const auto shown_of = [&](const KeyCell& one, const DotSpans& writes, CellTally all) {
+    return saved_visible_.contains(writes) ? all : tally_of_cell(element, one, saved_visible_);
+  };
+  const CellTally live = is - was;
+  const CellTally shown = shown_of(cell, summary.live, is) - shown_of(old, before.live, was);
   const bool narrows = cell.empty() || element == kOwnCell || !before.tombstones.empty() ||
                        (!old.empty() && !old.exists(saved_visible_));
   if (element == kOwnCell) initials_ &= ~bit_of(kOwnCell);
@@ -169,7 +178,9 @@ void KeyPages::set(ByteView element, KeyCell cell) {
     node.is_changed = true;
     node.needs_summary |= narrows;
     if (tree->height == 0) {
-      KeyCell& stored = node.cells[std::string(element)];
+      const auto known = node.cells.find(element);
+      KeyCell& stored =
+          known != node.cells.end() ? known->second : node.cells[std::string(element)];
       replaced_.push_back({std::string(element), std::exchange(stored, std::move(cell))});
       return;
     }
@@ -411,12 +422,28 @@ PageBuilder KeyPages::save(const DotSpans& visible) && {
   Node& node = open(root_);
   node.needs_summary |= root_.height > 0 && node.page.size() == 1 && node.is_changed;
   Contents contents;
-  std::optional<PageBuilder> page = edited_page(root_, contents);
+  std::optional<PageBuilder> page = single_cell_root();
+  if (!page) page = edited_page(root_, contents);
   if (!page) page = balanced_root(std::move(contents));
   page->header().number(last_page_);
   page->header().number(initials_);
   write_subtree(page->header(), root_);
   return *std::move(page);
+}
+
+// The root of most keys. The old page has nothing to copy, and its context can go.
+std::optional<PageBuilder> KeyPages::single_cell_root() {
+  const Node& node = *root_.node;
+  if (root_.height > 0 || node.cells.size() != 1 || node.page.size() > 1) return std::nullopt;
+  const auto& [element, cell] = *node.cells.begin();
+  if (cell.empty() || (node.page.size() == 1 && node.page.name(0) != element)) return std::nullopt;
+  std::optional<PageBuilder> page(std::in_place);
+  page->add(element, [&cell = cell](KeyWriter out) { out.cell(cell); });
+  if (page->entry_bytes() > place_.page_bytes) return std::nullopt;
+  root_.summary = summary_of_cell(cell);
+  if (!is_mixed(root_.summary, saved_visible_)) root_.shown = {};
+  initials_ = bit_of(element);
+  return page;
 }
 
 // A large value keeps a page of its own, so that a new head does not rewrite it.

@@ -150,6 +150,7 @@ class KeyPages final : public KeyCells {
   CellTally tally_of(Subtree& tree, const DotSpans& visible) const;
 
   void recount(Subtree& tree, const DotSpans& visible);
+  std::optional<PageBuilder> single_cell_root();
   PageBuilder balanced_root(Contents contents);
   std::optional<PageBuilder> edited_page(Subtree& tree, Contents& contents);
   Contents contents_of(Subtree& tree, Replacements stored) const;

@@ -6,12 +6,18 @@
 
 namespace capstan::ap {
 
+ByteView header_of_page(ByteView bytes) {
+  Reader in(bytes);
+  KeyContext::read(in);
+  return in.bytes();
+}
+
 Page::Page(ByteView bytes) : bytes_(bytes) {
   Reader in(bytes_);
   context_ = KeyContext::read(in);
   header_ = in.bytes();
   entry_bytes_ = in.left();
-  entries_.reserve(std::min<std::size_t>(in.left() / 16, 128));
+  if (in.left() > 128) entries_.reserve(std::min<std::size_t>(in.left() / 16, 128));
   while (in.ok() && in.left() > 0) entries_.push_back({in.bytes(), in.bytes()});
   CAPSTAN_ASSERT(in.ok());
 }

@@ -8,11 +8,13 @@
 
 #include <cstddef>
 #include <string>
-#include <vector>
 
 #include "ap/wire/key_codec.h"
 
 namespace capstan::ap {
+
+// Decodes nothing else of the page.
+ByteView header_of_page(ByteView bytes);
 
 class Page {
  public:
@@ -39,17 +41,17 @@ class Page {
   std::string bytes_;
   KeyContext context_;
   ByteView header_;
-  std::vector<Entry> entries_;
+  ShortList<Entry, 2> entries_;
   std::size_t entry_bytes_ = 0;
 };
 
 // The caller adds the entries in the order of their names.
 class PageBuilder {
  public:
-  PageBuilder() = default;
+  PageBuilder() { reserve(kSmallBytes); }
   // Takes the context of `original`, so that its entries can be copied.
   explicit PageBuilder(const Page& original) : context_(original.context_) {
-    entries_.reserve(original.bytes_.size() + 64);
+    reserve(original.bytes_.size() + kSmallBytes);
   }
 
   void copy(const Page& original, std::size_t first, std::size_t end);
@@ -65,6 +67,14 @@ class PageBuilder {
   std::string finish() const;
 
  private:
+  static constexpr std::size_t kSmallBytes = 96;
+
+  void reserve(std::size_t entry_bytes) {
+    entries_.reserve(entry_bytes);
+    header_.reserve(kSmallBytes);
+    entry_.reserve(kSmallBytes);
+  }
+
   KeyContext context_;
   std::string header_, entries_, entry_;
 };

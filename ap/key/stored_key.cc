@@ -4,8 +4,10 @@
 //   upkeep = list of freed dots, list of reserved dots, v has a snapshot, [if so: lists of seen,
 //            cleared and hidden dots]
 //   notes  = v flags (1 score tree, 2 awaits a time, 4 awaits a write, 8 hidden values,
-//            16 awaits the first member, 32 old rows, 64 string), v revision of the last change,
-//            [flag 64: v that minus the mod revision, v that minus the create revision, v version]
+//            16 awaits the first member, 32 old rows, 64 string, 128 scheduled), v revision of the
+//            last change, [flag 64: v that minus the mod revision, v that minus the create
+//            revision, v version], [flag 128: zigzag v first deadline minus the scheduled time], u8
+//            has dropped parts
 #include "ap/key/stored_key.h"
 
 #include <array>
@@ -19,7 +21,7 @@
 namespace capstan::ap {
 namespace {
 
-constexpr std::uint64_t kNotesString = 64;
+constexpr std::uint64_t kNotesString = 64, kNotesScheduled = 128;
 constexpr std::array kNotesFlags{&KeyNotes::has_score_tree,      &KeyNotes::awaits_time,
                                  &KeyNotes::awaits_write,        &KeyNotes::has_hidden_values,
                                  &KeyNotes::awaits_first_member, &KeyNotes::has_old_rows};
@@ -30,7 +32,14 @@ std::string page_prefix(ByteView key) {
   return prefix;
 }
 
+// The difference wraps around.
+std::uint64_t first_deadline(const KeyHead& head) {
+  return head.ttls().empty() ? 0 : static_cast<std::uint64_t>(head.ttls().front().deadline);
+}
+
 }  // namespace
+
+bool row_has_dropped_parts(ByteView head_row) { return header_of_page(head_row).back() != 0; }
 
 Hash128 digest_of_row(ByteView name, ByteView row) {
   if (!name.starts_with(kHeadPrefix)) return {};
@@ -68,6 +77,11 @@ void StoredKey::load(ByteView head_row) {
     notes_.create = {notes_.changed.value - in.number()};
     notes_.version = in.number();
   }
+  if ((flags & kNotesScheduled) != 0) {
+    notes_.scheduled = static_cast<std::int64_t>(first_deadline(head_) -
+                                                 static_cast<std::uint64_t>(unzigzag(in.number())));
+  }
+  in.number();
   cells_.set_visible(head_.visible());
   CAPSTAN_ASSERT(in.done());  // the backend has verified the checksum
 }
@@ -80,7 +94,7 @@ Hash128 StoredKey::digest(const CellTally& visible) const {
                              ttl.dot.sequence.value, zigzag(ttl.deadline), zigzag(ttl.lease));
     hash = xxh3(fields.bytes(), hash);
   }
-  return xxh3_128(concat(FieldBuffer(visible.count, hash).bytes(), row_));
+  return xxh3_128(FieldBuffer(Fixed64{hash}, Fixed64{xxh3(row_)}, visible.count).bytes());
 }
 
 void StoredKey::save() {
@@ -91,6 +105,7 @@ void StoredKey::save() {
   out.head(head_);
   out.upkeep(upkeep_);
   std::uint64_t flags = notes_.version > 0 ? kNotesString : 0;
+  if (notes_.scheduled != KeyTtl::kNoDeadline) flags |= kNotesScheduled;
   for (std::size_t bit = 0; bit < kNotesFlags.size(); ++bit) {
     if (notes_.*kNotesFlags[bit]) flags |= std::uint64_t{1} << bit;
   }
@@ -101,6 +116,11 @@ void StoredKey::save() {
     out.number(notes_.changed.value - notes_.create.value);
     out.number(notes_.version);
   }
+  if ((flags & kNotesScheduled) != 0) {
+    const std::uint64_t lead = first_deadline(head_) - static_cast<std::uint64_t>(notes_.scheduled);
+    out.number(zigzag(static_cast<std::int64_t>(lead)));
+  }
+  out.number(has_dropped_parts(head_, upkeep_) ? 1 : 0);
   rows_.put(row_, root.finish());
 }
 

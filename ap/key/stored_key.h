@@ -24,6 +24,8 @@ struct KeyNotes {
   Revision changed;      // of the last replicated change
   Revision create, mod;  // of the string, for the etcd API
   std::uint64_t version = 0;
+  // Of the key's deadline row (ap/replica/key_schedule.h).
+  std::int64_t scheduled = KeyTtl::kNoDeadline;
   bool has_score_tree = false;  // ap/key/score_order.h
   // ap/replica/key_schedule.h has a visit of each kind for the key.
   bool awaits_time = false, awaits_write = false;
@@ -36,6 +38,9 @@ struct KeyNotes {
 
 // The digest of a key, or zero for any other row of kKeySpace.
 Hash128 digest_of_row(ByteView name, ByteView row);
+
+// has_dropped_parts() of a key, without opening it.
+bool row_has_dropped_parts(ByteView head_row);
 
 class StoredKey {
  public:

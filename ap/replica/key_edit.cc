@@ -24,9 +24,18 @@ bool has_unverified_expiry(const KeyHead& head) {
   return std::ranges::any_of(head.ttls(), &KeyTtl::is_unverified_expiry);
 }
 
+std::int64_t due_time(const KeyHead& head, const KeyTtl* deciding) {
+  std::int64_t due = deciding != nullptr ? deciding->deadline : KeyTtl::kNoDeadline;
+  for (const KeyTtl& ttl : head.ttls()) {
+    if (ttl.is_unverified_expiry()) due = std::min(due, ttl.deadline);
+  }
+  return due;
+}
+
 // Whether a client can tell the two apart, by their contents or by the write that made them.
 bool is_rewritten(const KeyCell& was, const DotSpans& was_visible, const KeyCell& is,
                   const DotSpans& visible) {
+  if (was.reg.tag != is.reg.tag && is.reg.is_shown(visible)) return true;
   const auto shown = [](const KeyCell& cell, const DotSpans& spans) {
     std::vector<Dot> writes;
     if (cell.reg.is_shown(spans)) writes.push_back(cell.reg.tag.dot);
@@ -48,18 +57,18 @@ KeyEvents::How how_of(const KeyCell& was, const KeyCell& is, const DotSpans& vis
 
 }  // namespace
 
+std::int64_t due_time(const StoredKey& key) {
+  return due_time(key.head(), key.head().deciding_ttl(key.cells().get(kOwnCell).reg));
+}
+
 KeyEdit::Entry KeyEdit::Entry::of(const StoredKey& key, const DotSpans& visible) {
   if (key.notes().has_old_rows) return {};
   const CellTally tally = key.cells().tally(visible);
   Entry entry{key.digest(tally), tally.count};
   if (key.head().ttls().empty()) return entry;
-  if (const KeyTtl* ttl = key.head().deciding_ttl(key.cells().get(kOwnCell).reg)) {
-    entry.due = ttl->deadline;
-    if (entry.cells > 0) entry.deadline = ttl->deadline;
-  }
-  for (const KeyTtl& ttl : key.head().ttls()) {
-    if (ttl.is_unverified_expiry()) entry.due = std::min(entry.due, ttl.deadline);
-  }
+  const KeyTtl* ttl = key.head().deciding_ttl(key.cells().get(kOwnCell).reg);
+  if (ttl != nullptr && entry.cells > 0) entry.deadline = ttl->deadline;
+  entry.due = due_time(key.head(), ttl);
   return entry;
 }
 
@@ -190,7 +199,10 @@ void KeyEdit::update_index() {
 void KeyEdit::update_totals(const Entry& now) {
   KeyStore::Totals& totals = store_.totals_;
   store_.cells_.replace_digest(bucket_, entry_.digest, now.digest);
-  store_.schedule_.move_deadline(key_->name(), entry_.due, now.due);
+  std::int64_t& scheduled = key_->notes().scheduled;
+  if (now.due < scheduled || now.due == KeyTtl::kNoDeadline || cause_.source == Source::kUpkeep) {
+    store_.schedule_.move_deadline(key_->name(), std::exchange(scheduled, now.due), now.due);
+  }
   const auto change = [](bool was, bool is) { return (is ? 1 : 0) - (was ? 1 : 0); };
   const auto add = [](std::uint64_t& total, int by) { total += static_cast<std::uint64_t>(by); };
   const int garbage = change(had_garbage_, key_->notes().has_garbage() && !key_->is_empty());
@@ -252,7 +264,7 @@ void KeyEdit::commit() {
   }
   // Upkeep is not logged, so it must not take a revision.
   const bool is_replicated =
-      !seen_.covers(key.head().seen()) ||
+      !key.head().is_covered_by(seen_) ||
       (cause_.source != Source::kUpkeep && (has_changed_cells_ || visible != visible_));
   if (!store_.is_trial_ && cause_.source == Source::kConversion) {
     count_converted(visible);

@@ -19,6 +19,9 @@
 
 namespace capstan::ap {
 
+// When the next expiry of a key must be written or verified.
+std::int64_t due_time(const StoredKey& key);
+
 class KeyEdit {
  public:
   enum class Source : std::uint8_t {

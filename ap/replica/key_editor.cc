@@ -1,5 +1,6 @@
 #include "ap/replica/key_editor.h"
 
+#include <algorithm>
 #include <utility>
 
 #include "ap/key/row_place.h"
@@ -8,6 +9,8 @@
 #include "core/util/sliced_task.h"
 
 namespace capstan::ap {
+
+using StepKind = KeyObserver::Step::Kind;
 
 KeyCommand& KeyEditor::command_for(ByteView key, std::optional<Stamp> stamp) {
   if (is_writing(key) && write_->bytes <= options_.slice_bytes) {
@@ -18,11 +21,15 @@ KeyCommand& KeyEditor::command_for(ByteView key, std::optional<Stamp> stamp) {
   return write_.emplace(keys_, key, writer_.begin_key_write(bucket_of(key), stamp)).command;
 }
 
-Dot KeyEditor::wrote(ByteView element, std::size_t value_bytes) {
+Dot KeyEditor::wrote(const KeyObserver::Step& step, std::size_t value_bytes) {
   constexpr std::size_t kCellBytes = 16;
   SlicedTask::count_work(2 + value_bytes / 1024);
-  write_->bytes += kCellBytes + element.size() + value_bytes;
+  write_->bytes += kCellBytes + step.element.size() + value_bytes;
   write_->edit.note();
+  if (observer() != nullptr) {
+    observer()->commanded(write_->edit.key(), causal_.context(write_->edit.bucket()).vector(), step,
+                          {write_->tag, write_->command.key_existed(), keys_.clock()});
+  }
   return write_->tag.dot;
 }
 
@@ -43,11 +50,13 @@ Dot KeyEditor::clear(ByteView key) {
   finish();
   {
     const std::shared_ptr<const StoredKey> stored = keys_.read(key);
-    const DotSpans deleted(stored->head().cleared());
-    if (deleted.contains(stored->cells().summary().live)) return {};
+    const auto is_deleted = [&](const DotSpan& span) {
+      return stored->head().is_cleared({span.actor, span.last});
+    };
+    if (std::ranges::all_of(stored->cells().summary().live, is_deleted)) return {};
   }
   command_for(key).clear();
-  const Dot dot = wrote({}, 0);
+  const Dot dot = wrote({StepKind::kClear});
   write_->bytes = 0;  // a split must not separate it from the first new element
   return dot;
 }
@@ -55,23 +64,23 @@ Dot KeyEditor::clear(ByteView key) {
 Dot KeyEditor::put(ByteView key, ByteView element, std::string value) {
   const std::size_t bytes = value.size();
   command_for(key).put(element, std::move(value));
-  return wrote(element, bytes);
+  return wrote({StepKind::kPut, element}, bytes);
 }
 
 Dot KeyEditor::add(ByteView key, ByteView element, const Amount& by, CounterKind kind) {
   command_for(key).add(element, by, kind);
-  return wrote(element, by.wide_bytes());
+  return wrote({StepKind::kAdd, element, by}, by.wide_bytes());
 }
 
 Dot KeyEditor::remove(ByteView key, ByteView element) {
   command_for(key).remove(element);
-  return wrote(element, 0);
+  return wrote({StepKind::kRemove, element});
 }
 
 // The deadline may have passed already, so a further change must begin with the expiry.
 Dot KeyEditor::renew(ByteView key, std::int64_t deadline, std::int64_t lease) {
   (is_writing(key) ? write_->command : command_for(key)).renew(deadline, lease);
-  const Dot dot = wrote({}, 0);
+  const Dot dot = wrote({.kind = StepKind::kRenew, .deadline = deadline, .lease = lease});
   finish();
   return dot;
 }
@@ -80,7 +89,7 @@ Dot KeyEditor::restamp(ByteView key, ByteView element, std::optional<std::string
                        std::optional<Stamp> stamp) {
   finish();
   command_for(key, stamp).restamp(element, std::move(value));
-  const Dot dot = wrote(element, 0);
+  const Dot dot = wrote({StepKind::kRepair, element});
   finish();
   return dot;
 }
@@ -88,7 +97,7 @@ Dot KeyEditor::restamp(ByteView key, ByteView element, std::optional<std::string
 Dot KeyEditor::join_slot(ByteView key, ByteView element, const KeySlot& slot) {
   finish();
   command_for(key).join_slot(element, slot);
-  const Dot dot = wrote(element, 0);
+  const Dot dot = wrote({StepKind::kRepair, element});
   finish();
   return dot;
 }
@@ -96,7 +105,7 @@ Dot KeyEditor::join_slot(ByteView key, ByteView element, const KeySlot& slot) {
 Dot KeyEditor::delete_writes(ByteView key, const VersionVector& writes) {
   finish();
   command_for(key).delete_writes(writes);
-  const Dot dot = wrote({}, 0);
+  const Dot dot = wrote({StepKind::kRepair});
   finish();
   return dot;
 }
@@ -126,6 +135,7 @@ void KeyEditor::discard(ByteView key, ByteView element, std::span<const Dot> wri
 void KeyEditor::postpone(ByteView key, std::int64_t deadline, std::int64_t lease) {
   finish();
   write_.emplace(keys_, key, writer_.begin_key_write(bucket_of(key), {}));
+  wrote({StepKind::kRepair});
   renew(key, deadline, lease);
 }
 
@@ -142,6 +152,10 @@ bool KeyEditor::expire(ByteView key, bool is_final) {
   if (keys_.read(key)->head().is_settled(keys_.clock())) return false;
   KeyEdit edit(keys_, key, {KeyEdit::Source::kLocal, true});
   if (!edit.key().rules().settle(causal_.next_dot(), keys_.clock())) return false;
+  if (observer() != nullptr) {
+    observer()->settled(edit.key(), causal_.context(edit.bucket()).vector(), causal_.next_dot(),
+                        keys_.clock());
+  }
   if (is_final) edit.key().rules().finalize();
   publish(edit, {}, true);
   edit.commit();

@@ -13,6 +13,7 @@
 #include <string>
 
 #include "ap/replica/key_edit.h"
+#include "ap/replica/key_observer.h"
 #include "ap/replica/local_writer.h"
 
 namespace capstan::ap {
@@ -59,6 +60,10 @@ class KeyEditor {
   // Lists a loss that WAL replay would not find again.
   void log_durably(const StoredKey& key, const KeyLoss& loss, std::int64_t deadline = 0);
 
+  // Null during a trial run or WAL replay.
+  KeyObserver* observer() const {
+    return writer_.in_trial() || journal_.replaying() ? nullptr : options_.key_observer;
+  }
   // Rises with each call, for the positions of a list.
   std::int64_t next_insert() { return ++inserts_; }
 
@@ -76,7 +81,7 @@ class KeyEditor {
   };
 
   KeyCommand& command_for(ByteView key, std::optional<Stamp> stamp = {});
-  Dot wrote(ByteView element, std::size_t value_bytes);
+  Dot wrote(const KeyObserver::Step& step, std::size_t value_bytes = 0);
 
   const ReplicaOptions& options_;
   Journal& journal_;

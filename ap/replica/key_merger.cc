@@ -1,6 +1,7 @@
 #include "ap/replica/key_merger.h"
 
 #include <algorithm>
+#include <array>
 #include <utility>
 
 #include "ap/key/mutants.h"
@@ -26,16 +27,26 @@ bool KeyMerger::refuse(const std::string& key) {
   return false;
 }
 
+void KeyMerger::prefetch(const Delta& delta, const Update& update) const {
+  const auto first = static_cast<std::size_t>(&update - delta.updates.data());
+  std::array<ByteView, Memtable::kExpectedMax> keys;
+  if (first % keys.size() != 0 || !keys_.is_active()) return;
+  const std::size_t count = std::min(keys.size(), delta.updates.size() - first);
+  for (std::size_t at = 0; at < count; ++at) keys[at] = delta.updates[first + at].key;
+  keys_.expect(std::span(keys).first(count));
+}
+
 bool KeyMerger::accepts(const Delta& delta) {
   bool accepted = true;
   for (const Update& update : delta.updates) {
+    prefetch(delta, update);
     if (keys_.holds(update.key) != (update.state != nullptr)) return false;
     if (!update.state) continue;
     const Bucket bucket = bucket_of(update.key);
     const Dot write{delta.origin, update.sequence};
     if (causal_.context(bucket).covers(write)) continue;
     if (update.state->head.writer(write.actor).converted == write.sequence) return false;
-    if (!update.state->head.may_need_parts(write)) continue;
+    if (!update.state->head.may_need_parts(write) || !keys_.may_refuse(update.key)) continue;
     VersionVector they_saw =
         with_earlier_writes({delta.deps, find_ahead(delta.ahead, bucket)}, write);
     they_saw.raise(write.actor, write.sequence);
@@ -87,6 +98,7 @@ void KeyMerger::sync_finished() {
 }
 
 void KeyMerger::merge(const Delta& delta, const Update& update) {
+  prefetch(delta, update);
   const Bucket bucket = bucket_of(update.key);
   const Dot write{delta.origin, update.sequence};
   const VersionVector we_saw = with_earlier_writes(causal_.context(bucket), write);
@@ -144,6 +156,9 @@ void KeyMerger::join(KeyEdit& edit, const ReplicatedKey::Arrival& arrival) {
   } else {
     const Dot dot{causal_.actor(), {causal_.head().value + expired_.size() + 1}};
     receipt = key.rules().merge(arrival, dot, keys_.clock());
+    if (KeyObserver* observer = editor_.observer()) {
+      observer->merged(key, arrival, receipt.wrote ? dot : Dot(), keys_.clock());
+    }
   }
   if (receipt.wrote) {
     expired_.emplace_back(key.name());

@@ -60,6 +60,7 @@ class KeyMerger {
   std::set<std::string> take_merged_leases() { return std::exchange(merged_leases_, {}); }
 
  private:
+  void prefetch(const Delta& delta, const Update& update) const;
   bool refuse(const std::string& key);
   void merge_item(const std::string& key, const KeyState& state, const SyncSlice& slice,
                   const VersionVector& sender, const DeletedKeys* deleted);

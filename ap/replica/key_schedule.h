@@ -1,12 +1,13 @@
 // The AP keys that need background work, in Space::kOrder. The schedule takes no memory, so garbage
 // can wait for an absent member for any time.
 //
-//   'd', be64 deadline, key                 an expiry is due
+//   'd', be64 deadline, key                 an expiry may be due
 //   'g', be64 time, key                     the key has new garbage
 //   'w', actor, be64 sequence, key          its garbage waits until this write is stable
 //
-// Times are in wall milliseconds. Invariant: a key has exactly the deadline row of its stored head.
-// A visit can outlast its key, and then finds nothing to do.
+// Times are in wall milliseconds. Invariant: a key with a deadline has one deadline row, which is
+// not later. A renewal leaves the row, and ap/replica/key_sweeper.h moves it when it is due. A
+// visit can outlast its key, and then finds nothing to do.
 #pragma once
 
 #include <cstddef>

@@ -133,6 +133,22 @@ std::shared_ptr<StoredKey> KeyStore::open_for_change(ByteView key, bool as_store
   return open_.emplace_back(std::move(stored));
 }
 
+bool KeyStore::may_refuse(ByteView key) const {
+  bool may = has_rows_;
+  table_.show(kKeySpace, concat(kHeadPrefix, key),
+              [&](ByteView row) { may = may || row_has_dropped_parts(row); });
+  return may;
+}
+
+void KeyStore::expect(std::span<const ByteView> keys) const {
+  constexpr std::size_t kNameBytesMax = 256;
+  std::array<ByteView, Memtable::kExpectedMax> rows;
+  for (std::size_t at = 0; at < keys.size(); ++at) {
+    rows.at(at) = expected_[at].assign(kHeadPrefix).append(keys[at].substr(0, kNameBytesMax));
+  }
+  table_.expect(kKeySpace, std::span(rows).first(keys.size()));
+}
+
 bool KeyStore::has_deadlines_or_markers() const {
   bool found = !schedule_.due(KeyTtl::kNoDeadline - 1, 1).empty();
   each_stored_key(table_, marker_keys(), end_of_prefix(marker_keys()), [&](const StoredKey& key) {

@@ -9,6 +9,8 @@
 #include <cstdint>
 #include <functional>
 #include <memory>
+#include <span>
+#include <string>
 #include <vector>
 
 #include "ap/key/stored_key.h"
@@ -74,6 +76,10 @@ class KeyStore {
 
   // The result is valid until the key is changed.
   std::shared_ptr<const StoredKey> read(ByteView key) const { return open(key); }
+  // False: the key accepts every state (crdt/key/key.h).
+  bool may_refuse(ByteView key) const;
+  // Prefetches the heads of at most Memtable::kExpectedMax keys.
+  void expect(std::span<const ByteView> keys) const;
   // Releases the pages that reads have loaded.
   void close_all();
   KeyClock clock() const {
@@ -111,6 +117,7 @@ class KeyStore {
   Stamp collected_;
   bool is_trial_ = false;
   mutable std::vector<std::shared_ptr<StoredKey>> open_;
+  mutable std::array<std::string, Memtable::kExpectedMax> expected_;
 };
 
 }  // namespace capstan::ap

@@ -14,12 +14,24 @@ constexpr std::int64_t kStandbyMs = 5000;
 
 }  // namespace
 
+KeySweeper::Overdue KeySweeper::overdue(std::int64_t upto, std::size_t limit) {
+  Overdue found{keys_.schedule().due(upto, limit)};
+  found.has_more = found.keys.size() == limit;
+  std::erase_if(found.keys, [&](const std::string& key) {
+    if (due_time(*keys_.read(key)) <= upto) return false;
+    if (!key_mutants::renewed_key_stays_due)
+      KeyEdit(keys_, key, {KeyEdit::Source::kUpkeep}).commit();
+    return true;
+  });
+  return found;
+}
+
 bool KeySweeper::expire(std::int64_t upto, std::int64_t complete_until, Revision revision) {
   constexpr std::size_t kKeysMin = 64, kKeysMax = kCellsPerCall / kCellsPerKey;
   const std::size_t allowed = std::min(kKeysMin + (revision.value - expired_at_.value), kKeysMax);
-  const std::vector<std::string> due = keys_.schedule().due(upto, allowed);
+  const auto [due, has_more] = overdue(upto, allowed);
   expired_at_ = revision;
-  if (due.empty()) return false;
+  if (due.empty()) return has_more;
   const VersionVector stable = stability_.stable();
   for (const std::string& key : due) {
     bool is_final = false;
@@ -32,7 +44,7 @@ bool KeySweeper::expire(std::int64_t upto, std::int64_t complete_until, Revision
     if (editor_.expire(key, is_final)) expired_at_ = next(expired_at_);
     writer_.close_batch_if_large();
   }
-  return due.size() == allowed;
+  return has_more;
 }
 
 bool KeySweeper::collect(const Permissions& may) {

@@ -12,6 +12,7 @@
 #include <cstddef>
 #include <optional>
 #include <string>
+#include <vector>
 
 #include "ap/replica/key_editor.h"
 #include "ap/replica/stability.h"
@@ -34,6 +35,12 @@ class KeySweeper {
              KeyEditor& editor)
       : causal_(causal), keys_(keys), stability_(stability), writer_(writer), editor_(editor) {}
 
+  // Of the first `limit` keys that are scheduled by then. It schedules the renewed ones again.
+  struct Overdue {
+    std::vector<std::string> keys;
+    bool has_more = false;
+  };
+  Overdue overdue(std::int64_t upto, std::size_t limit);
   // Expires some keys whose deadline is not later than `upto`, in ms. No write before
   // `complete_until` is missing here. The number of keys grows with the writes since the last call,
   // which `revision` counts. Both functions return whether more work may be due.

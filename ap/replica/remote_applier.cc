@@ -67,7 +67,7 @@ void RemoteApplier::apply(Delta& delta) {
   cells_.begin_bulk_write();
   std::array<ByteView, Memtable::kExpectedMax> prefetch;
   for (std::size_t i = 0; i < delta.updates.size(); ++i) {
-    if (i % prefetch.size() == 0) {
+    if (i % prefetch.size() == 0 && !keys_.is_active()) {
       const std::size_t count = std::min(prefetch.size(), delta.updates.size() - i);
       for (std::size_t n = 0; n < count; ++n) prefetch[n] = delta.updates[i + n].key;
       cells_.table().expect(Space::kCell, std::span(prefetch).first(count));

@@ -141,6 +141,9 @@ class Replica {
   bool expire_keys(Micros upto) {
     return sweeper_.expire(upto / kMillisecond, complete_until() / kMillisecond, revision());
   }
+  KeySweeper::Overdue overdue_keys(Micros upto, std::size_t limit) {
+    return sweeper_.overdue(upto / kMillisecond, limit);
+  }
   std::set<std::string> take_merged_leases() { return merger_.take_merged_leases(); }
   bool collect_keys(bool may_write, bool is_first);
   // Whether a deadline may have passed by then.

@@ -17,6 +17,8 @@
 
 namespace capstan::ap {
 
+class KeyObserver;  // ap/replica/key_observer.h
+
 // The time in which a sync server must answer or send a keep-alive.
 inline constexpr Micros kSyncPatience = 300 * kMillisecond;
 
@@ -57,6 +59,7 @@ struct ReplicaOptions {
   // From cluster version 5, the data of clients is stored as keys (ap/replica/key_store.h), and not
   // as rows. All members must agree on it. Only tests set it.
   bool stores_keys = false;
+  KeyObserver* key_observer = nullptr;
   // Decides which formats the replica may write.
   std::function<ClusterVersion()> cluster_version = [] { return ClusterVersion::kNewest; };
   std::string zone = {};  // see ap/replica/zones.h; empty: none

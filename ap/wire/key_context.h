@@ -3,15 +3,15 @@
 #pragma once
 
 #include <string>
-#include <vector>
 
 #include "core/util/coding.h"
 #include "crdt/kernel_lww.h"
+#include "crdt/key/short_list.h"
 
 namespace capstan::ap {
 
 struct KeyContext {
-  std::vector<Actor> actors;
+  ShortList<Actor, 4> actors;
   Stamp stamp;
 
   static KeyContext read(Reader& in);

@@ -4,9 +4,10 @@
 #pragma once
 
 #include <algorithm>
+#include <cstddef>
 #include <utility>
-#include <vector>
 
+#include "crdt/key/short_list.h"
 #include "crdt/version_vector.h"
 
 namespace capstan {
@@ -30,22 +31,24 @@ class DotSpans {
     for (const auto& [actor, last] : vector.entries()) spans_.push_back({actor, {}, last});
   }
 
-  void add(DotSpan span) {
+  void add(const DotSpan& span) {
     if (span.empty()) return;
-    std::erase_if(spans_, [&](const DotSpan& other) {
-      if (other.actor != span.actor || other.last < span.after || other.after > span.last) {
-        return false;
-      }
-      span = {span.actor, std::min(span.after, other.after), std::max(span.last, other.last)};
-      return true;
-    });
-    spans_.insert(std::ranges::lower_bound(spans_, span), span);
+    if (spans_.empty() || precedes(spans_.back(), span)) return spans_.push_back(span);
+    DotSpan* const first =
+        std::ranges::find_if(spans_, [&](const DotSpan& one) { return !precedes(one, span); });
+    if (precedes(span, *first)) return spans_.insert(first, span);
+    DotSpan* end = first + 1;
+    while (end != spans_.end() && !precedes(span, *end)) ++end;
+    *first = {span.actor, std::min(span.after, first->after), std::max(span.last, end[-1].last)};
+    if (end != first + 1) spans_.erase(first + 1, end);
   }
   // Also adds the dots between `span` and its actor's span. No actor may have two spans.
   void widen(const DotSpan& span) {
     if (span.empty()) return;
-    const auto at = std::ranges::lower_bound(spans_, span.actor, {}, &DotSpan::actor);
-    if (at == spans_.end() || at->actor != span.actor) {
+    DotSpan* const at = std::ranges::lower_bound(spans_, span.actor, {}, &DotSpan::actor);
+    if (at == spans_.end()) {
+      spans_.push_back(span);
+    } else if (at->actor != span.actor) {
       spans_.insert(at, span);
     } else {
       *at = {span.actor, std::min(span.after, at->after), std::max(span.last, at->last)};
@@ -83,12 +86,17 @@ class DotSpans {
 
   bool empty() const { return spans_.empty(); }
   std::size_t size() const { return spans_.size(); }
-  std::vector<DotSpan>::const_iterator begin() const { return spans_.begin(); }
-  std::vector<DotSpan>::const_iterator end() const { return spans_.end(); }
+  const DotSpan* begin() const { return spans_.begin(); }
+  const DotSpan* end() const { return spans_.end(); }
   friend bool operator==(const DotSpans&, const DotSpans&) = default;
 
  private:
-  std::vector<DotSpan> spans_;
+  // With a gap between them.
+  static bool precedes(const DotSpan& a, const DotSpan& b) {
+    return a.actor < b.actor || (a.actor == b.actor && a.last < b.after);
+  }
+
+  ShortList<DotSpan, 2> spans_;
 };
 
 }  // namespace capstan

@@ -42,6 +42,16 @@ bool KeyHead::may_need_parts(const Dot& write) const {
   });
 }
 
+bool KeyHead::is_covered_by(const VersionVector& vector) const {
+  return std::ranges::all_of(
+      writers_, [&](const Writer& one) { return vector.covers({one.actor, one.last}); });
+}
+
+bool KeyHead::has_expiry() const {
+  return std::ranges::any_of(writers_, [](const Writer& one) { return bool(one.expired); }) ||
+         std::ranges::any_of(ttls_, &KeyTtl::is_unverified_expiry);
+}
+
 bool KeyHead::is_settled(KeyClock clock) const {
   return std::ranges::all_of(ttls_, [&](const KeyTtl& ttl) {
     return ttl.deadline > clock.now && !ttl.is_unverified_expiry();
@@ -98,6 +108,7 @@ VersionVector KeyHead::hidden_prefix() const {
 
 std::vector<Dot> KeyHead::edges() const {
   std::vector<Dot> all;
+  all.reserve(4 * writers_.size());
   const auto add = [&](const Actor& actor, Sequence at) {
     all.push_back({actor, std::max(at, writer(actor).cleared)});
   };

@@ -83,6 +83,9 @@ class KeyHead {
 
   // False if a replica with all other writes of this head can join it, whatever it has dropped.
   bool may_need_parts(const Dot& write) const;
+  bool is_covered_by(const VersionVector& vector) const;
+  // Whether an expiry, verified or not, is listed.
+  bool has_expiry() const;
   // Whether the clock leaves the head as it is, whichever TTL decides.
   bool is_settled(KeyClock clock) const;
 

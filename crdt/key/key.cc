@@ -98,6 +98,11 @@ void add_to_delta(KeyState& delta, std::string_view element, const KeyCell& cell
       {{reg.tag, reg.origin, reg.deletes, has_value ? std::nullopt : reg.value}, cell.slots});
 }
 
+bool has_old_totals(const KeyCell& cell) {
+  return std::ranges::any_of(cell.slots,
+                             [](const KeySlot& slot) { return slot.totals.size() > 1; });
+}
+
 std::vector<Dot> edges_of(const KeyHead& head, const KeyUpkeep& upkeep) {
   std::vector<Dot> all = head.edges();
   all.insert(all.end(), upkeep.reserved.begin(), upkeep.reserved.end());
@@ -137,13 +142,14 @@ std::optional<std::vector<Dot>> edges_for(const KeyHead& head, const KeyUpkeep& 
 
 }  // namespace
 
+bool has_dropped_parts(const KeyHead& head, const KeyUpkeep& upkeep) {
+  return !upkeep.freed.empty() ||
+         std::ranges::any_of(head.writers(), [](const auto& one) { return bool(one.counted); });
+}
+
 bool accepts_state(const KeyHead& head, const KeyUpkeep& upkeep, const KeyArrival& arrival,
                    KeyClock clock) {
-  const bool has_dropped_parts =
-      !upkeep.freed.empty() || std::ranges::any_of(head.writers(), [](const auto& one) {
-        return static_cast<bool>(one.counted);
-      });
-  return !has_dropped_parts || edges_for(head, upkeep, arrival, clock.now);
+  return !has_dropped_parts(head, upkeep) || edges_for(head, upkeep, arrival, clock.now);
 }
 
 // Every delta has the key's own cell, which decides between the TTLs and has its exact totals.
@@ -269,7 +275,31 @@ void ReplicatedKey::take_head(KeyHead head) {
   }
 }
 
+void ReplicatedKey::finish_join(KeyCell& cell) {
+  if (has_old_totals(cell)) cell.compact(edges());
+  const Dot& write = cell.reg.tag.dot;
+  if (cell.reg.is_value() && !cell.reg.value) upkeep_.freed.raise(write.actor, write.sequence);
+}
+
+// Nothing is concurrent with the delta, and nothing has expired, so no write can lose.
+void ReplicatedKey::join_successor(const Arrival& arrival) {
+  head_.join(arrival.state.head, arrival.we_saw, arrival.they_saw);
+  take_head(std::exchange(head_, {}));
+  for (const auto& [element, other] : arrival.state.cells) {
+    const KeyCell& ours = cells_.get(element);
+    KeyCell cell = ours;
+    cell.join(other, arrival.we_saw, arrival.they_saw);
+    finish_join(cell);
+    if (cell != ours) cells_.set(element, std::move(cell));
+  }
+}
+
 std::vector<KeyLoss> ReplicatedKey::join(const Arrival& arrival) {
+  if (!arrival.state.is_whole && head_.is_covered_by(arrival.they_saw) && !head_.has_expiry() &&
+      !arrival.state.head.has_expiry()) {
+    join_successor(arrival);
+    return {};
+  }
   const KeyHead ours = head_;
   KeyHead joined = head_;
   joined.join(arrival.state.head, arrival.we_saw, arrival.they_saw);
@@ -304,16 +334,13 @@ ReplicatedKey::Receipt ReplicatedKey::merge(const Arrival& arrival, const Dot& d
 void ReplicatedKey::join_cells(const Arrival& arrival, KeyLosses& losses) {
   const CellMap& theirs = arrival.state.cells;
   const bool is_whole = arrival.state.is_whole;
-  const std::vector<Dot> needed = edges();
   CellChanges changes;
   const auto join = [&](std::string_view element, const KeyCell& ours, const KeyCell& other) {
     if (!is_whole && other.empty()) return losses.compare(element, ours, other, ours);
     KeyCell cell = ours;
     cell.join(other, arrival.we_saw, arrival.they_saw);
     losses.compare(element, ours, other, cell);
-    cell.compact(needed);
-    const Dot& write = cell.reg.tag.dot;
-    if (cell.reg.is_value() && !cell.reg.value) upkeep_.freed.raise(write.actor, write.sequence);
+    finish_join(cell);
     if (cell != ours) changes.emplace_back(element, std::move(cell));
   };
   const DotSpans at_risk = losses.at_risk();
@@ -425,8 +452,8 @@ void KeyCommand::add(std::string_view element, const Amount& by, CounterKind kin
   if (cell.add(tag_.dot, by, kind, deleted) && element != kOwnCell) {
     head_.record_increment(tag_.dot);
   }
-  cell.compact(key_.edges());
-  elements_.emplace_back(element);
+  if (has_old_totals(cell)) cell.compact(key_.edges());
+  if (element != kOwnCell) elements_.emplace_back(element);
   cells_.set(element, std::move(cell));
 }
 
@@ -451,7 +478,7 @@ void KeyCommand::restamp(std::string_view element, std::optional<std::string> va
   const Dot origin = is_edit ? cell.reg.origin : element == kOwnCell ? tag_.dot : Dot();
   const bool deletes = !value;
   cell.reg = {tag_, deletes ? Dot() : origin, deletes, std::move(value)};
-  elements_.emplace_back(element);
+  if (element != kOwnCell) elements_.emplace_back(element);
   cells_.set(element, std::move(cell));
 }
 
@@ -462,7 +489,7 @@ void KeyCommand::join_slot(std::string_view element, const KeySlot& slot) {
   other.slots.push_back(slot);
   cell.join(other, {}, {});
   head_.record_repair(tag_.dot);
-  elements_.emplace_back(element);
+  if (element != kOwnCell) elements_.emplace_back(element);
   cells_.set(element, std::move(cell));
 }
 
@@ -473,7 +500,7 @@ void KeyCommand::write(std::string_view element, KeyRegister reg) {
   CAPSTAN_ASSERT(reg.tag >= old.reg.tag);
   KeyCell cell{std::move(reg), old.slots};
   cell.reset(tag_.dot);
-  elements_.emplace_back(element);
+  if (element != kOwnCell) elements_.emplace_back(element);
   cells_.set(element, std::move(cell));
 }
 

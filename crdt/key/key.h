@@ -87,6 +87,8 @@ struct KeyArrival {
   const VersionVector& we_saw;  // covers the vector that a delta was made for
 };
 
+// False: accepts_state() is true for every state.
+bool has_dropped_parts(const KeyHead& head, const KeyUpkeep& upkeep);
 // False: the delta needs a value or a total that this replica has dropped, and the caller must
 // fetch the whole key. A whole key is never refused.
 bool accepts_state(const KeyHead& head, const KeyUpkeep& upkeep, const KeyArrival& arrival,
@@ -167,6 +169,8 @@ class ReplicatedKey {
   void take_head(KeyHead head);
   std::vector<Dot> edges() const;
   void join_cells(const Arrival& arrival, KeyLosses& losses);
+  void join_successor(const Arrival& arrival);
+  void finish_join(KeyCell& cell);
 
   KeyHead& head_;
   KeyCells& cells_;
@@ -196,6 +200,8 @@ class KeyCommand {
   // This must come last.
   void renew(std::int64_t deadline, std::int64_t lease = 0);
 
+  // Before the command, and it has not been cleared since.
+  bool key_existed() const { return existed_; }
   // As key_delta() for a replica that lacks only this command, but without a scan.
   KeyState delta() const;
   // The string that put() has overwritten although its expiry is unverified. The caller must log

@@ -14,6 +14,7 @@
 #include "datatypes/script_call.h"
 #include "engine/request_traits.h"
 #include "net/resp/resp_commands.h"
+#include "net/resp/resp_sets.h"
 #include "tests/support/checkout/source_dir.h"
 
 namespace capstan::laws {
@@ -249,6 +250,17 @@ const std::vector<Form>& all_forms() {
     return forms;
   }();
   return all;
+}
+
+std::optional<TxnRequest> planned(const Command& command) {
+  if (command.words.empty()) return std::nullopt;
+  const net::RespCommand* row = net::find_resp_command(command.name);
+  if (row->plan == nullptr) return std::nullopt;
+  net::Planned plan = row->plan({command.words.begin(), command.words.end()});
+  if (!plan || !plan->ask.compare.empty()) return std::nullopt;
+  if (row->plan == net::plan_random)
+    std::get<DataRequest>(plan->ask.success[0].op).args.at(2) = "1";
+  return std::move(plan->ask);
 }
 
 std::vector<std::string> missing_samples() {

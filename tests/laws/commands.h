@@ -65,6 +65,9 @@ std::vector<std::string> key_types();
 // Reads the type and the TTL of the key, and its contents as each of `types`.
 Commands inspect(const std::string& key, const std::vector<std::string>& types);
 
+// nullopt: the command is no plain sequence of operations, which every AP command on keys is.
+std::optional<TxnRequest> planned(const Command& command);
+
 Command redis(std::vector<std::string> words);
 Command grant_lease(std::int64_t id, std::int64_t ttl_ms);
 Command inspect_lease(std::int64_t id);

@@ -12,8 +12,6 @@
 #include <variant>
 #include <vector>
 
-#include "net/resp/resp_commands.h"
-#include "net/resp/resp_sets.h"
 #include "tests/ap/engine/conflict_rules.h"
 #include "tests/laws/commands.h"
 #include "tests/laws/key_node.h"
@@ -67,18 +65,6 @@ void check_rule_on_keys(const ap::test::ConflictRule& rule, bool a_earlier, bool
   nodes.a.losses.merge(nodes.b.losses);
   CHECK(nodes.a.losses.size() == (has_loser ? 1 : 0));
   CHECK(nodes.a.digests() == nodes.b.digests());
-}
-
-// nullopt: the command is no plain sequence of operations, which every AP command on keys is.
-std::optional<TxnRequest> planned(const Command& command) {
-  if (command.words.empty()) return std::nullopt;
-  const net::RespCommand* row = net::find_resp_command(command.name);
-  if (row->plan == nullptr) return std::nullopt;
-  net::Planned plan = row->plan({command.words.begin(), command.words.end()});
-  if (!plan || !plan->ask.compare.empty()) return std::nullopt;
-  if (row->plan == net::plan_random)
-    std::get<DataRequest>(plan->ask.success[0].op).args.at(2) = "1";
-  return std::move(plan->ask);
 }
 
 // Omits the context of MV.GET and the share of BOUNDED.GET, which depend on the node.

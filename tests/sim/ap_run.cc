@@ -5,6 +5,8 @@
 #include <functional>
 
 #include "ap/replica/cell.h"
+#include "ap/replica/key_edit.h"
+#include "core/storage/read_only_base.h"
 #include "core/storage/table_snapshot.h"
 #include "datatypes/expiry.h"
 #include "tests/sim/ap_oracle.h"
@@ -33,6 +35,7 @@
 #include "tests/sim/salvage_oracle.h"
 #include "tests/sim/script_users.h"
 #include "tests/sim/second_cluster.h"
+#include "tests/sim/table_writers.h"
 
 namespace capstan::sim {
 
@@ -62,7 +65,14 @@ bool stores_only_long_ttls(ap::Engine& engine) {
     own = own || (!ap::is_tombstone(cell) && !KeyspaceUsers::is_of(key_of_row(name)));
     return true;
   };
-  return rows && (*rows)->scan(Space::kCell, expiry_set(), look) && !own;
+  if (!rows || !(*rows)->scan(Space::kCell, expiry_set(), look)) return false;
+  const ViewedBase base(**rows);
+  ap::each_stored_key(Table(base), {}, {}, [&](const ap::StoredKey& key) {
+    own = own || (ap::due_time(key) != KeyTtl::kNoDeadline &&
+                  !KeyspaceUsers::is_of(std::string(key.name())));
+    return true;
+  });
+  return !own;
 }
 
 class ApRun {
@@ -106,6 +116,7 @@ class ApRun {
     sequences_.start();
     renewals_.start();
     lease_renewals_.start();
+    table_writers_.start();
     replacer_.start();
     duplicates_.start();
     second_cluster_.start();
@@ -131,6 +142,7 @@ class ApRun {
     refused_writes_.verify(members_);
     sequences_.verify(members_);
     renewals_.remove_keys(members_);
+    table_writers_.verify(members_);
     list_queue_.verify(members_);
     scripts_.verify(members_);
     large_hashes_.verify(members_);
@@ -147,6 +159,7 @@ class ApRun {
 
   Cluster::Hooks hooks() {
     Cluster::Hooks hooks;
+    hooks.keys = &key_oracle_;
     hooks.started = [this](int node) {
       oracle_.started(node);
       keyspace_users_.node_started(node);
@@ -202,7 +215,7 @@ class ApRun {
           });
           return idle && cluster_.clients.open() == 0 && !sessions_.has_open_requests() &&
                  refused_writes_.idle() && sequences_.idle() && renewals_.idle() &&
-                 lease_renewals_.idle() &&
+                 lease_renewals_.idle() && table_writers_.idle() &&
                  oracle_.converged(!cluster_.faults->disks_were_lost() &&
                                    !cluster_.faults->books_were_lost());
         },
@@ -399,6 +412,7 @@ class ApRun {
     }
   }
 
+  KeyOracle key_oracle_{TableWriters::prefix()};
   Cluster cluster_;
   ApOracle oracle_;
   SalvageOracle salvage_{cluster_.world};
@@ -418,6 +432,7 @@ class ApRun {
   QuorumSequences sequences_{cluster_};
   Renewals renewals_{cluster_};
   LeaseRenewals lease_renewals_{cluster_};
+  TableWriters table_writers_{cluster_, key_oracle_};
   DiskReplacer replacer_{cluster_};
   DuplicateRunner duplicates_{cluster_};
   SecondCluster second_cluster_{cluster_};

@@ -3,9 +3,11 @@
 #include <cstdlib>
 
 #include "ap/engine/mutants.h"
+#include "ap/key/mutants.h"
 #include "ap/wire/mutants.h"
 #include "core/util/mutants.h"
 #include "cp/raft/mutants.h"
+#include "crdt/key/mutants.h"
 #include "node/lifecycle/mutants.h"
 #include "node/machine/mutants.h"
 
@@ -69,6 +71,50 @@ const Switch kSwitches[] = {
     CAPSTAN_SWITCH(ap::mutants, yes_wins),
     CAPSTAN_SWITCH(ap::mutants, expiry_is_final),
     CAPSTAN_SWITCH(ap::mutants, renewal_ignored),
+    CAPSTAN_SWITCH(key_mutants, renewal_holds_nothing),
+    CAPSTAN_SWITCH(key_mutants, renewal_holds_expired),
+    CAPSTAN_SWITCH(key_mutants, renewal_beats_delete),
+    CAPSTAN_SWITCH(key_mutants, ttl_fits_any_string),
+    CAPSTAN_SWITCH(key_mutants, edit_omits_ttl),
+    CAPSTAN_SWITCH(key_mutants, empty_key_keeps_ttl),
+    CAPSTAN_SWITCH(key_mutants, read_waits_for_expiry),
+    CAPSTAN_SWITCH(key_mutants, merge_before_own_expiry),
+    CAPSTAN_SWITCH(key_mutants, expiry_covers_both_sides),
+    CAPSTAN_SWITCH(key_mutants, late_ttl_ignored),
+    CAPSTAN_SWITCH(key_mutants, late_message_expires),
+    CAPSTAN_SWITCH(key_mutants, expiry_restarts_slot),
+    CAPSTAN_SWITCH(key_mutants, expired_value_unlisted),
+    CAPSTAN_SWITCH(key_mutants, unverified_clock_trusted),
+    CAPSTAN_SWITCH(key_mutants, early_expiry_stays),
+    CAPSTAN_SWITCH(key_mutants, unverified_expiry_frees),
+    CAPSTAN_SWITCH(key_mutants, overwritten_string_unlisted),
+    CAPSTAN_SWITCH(key_mutants, freeing_drops_tag),
+    CAPSTAN_SWITCH(key_mutants, freed_value_not_fetched),
+    CAPSTAN_SWITCH(key_mutants, total_not_fetched),
+    CAPSTAN_SWITCH(key_mutants, staged_totals_dropped),
+    CAPSTAN_SWITCH(key_mutants, repair_unsent),
+    CAPSTAN_SWITCH(key_mutants, unstable_state_collected),
+    CAPSTAN_SWITCH(key_mutants, restored_write_collected),
+    CAPSTAN_SWITCH(key_mutants, snapshot_totals_dropped),
+    CAPSTAN_SWITCH(key_mutants, expiry_collected_directly),
+    CAPSTAN_SWITCH(key_mutants, collected_slot_returns),
+    CAPSTAN_SWITCH(key_mutants, hidden_cells_counted),
+    CAPSTAN_SWITCH(key_mutants, restored_cells_uncounted),
+    CAPSTAN_SWITCH(key_mutants, score_order_ignores_head),
+    CAPSTAN_SWITCH(key_mutants, expiry_omits_totals),
+    CAPSTAN_SWITCH(key_mutants, expiry_logged_apart),
+    CAPSTAN_SWITCH(key_mutants, expiry_always_final),
+    CAPSTAN_SWITCH(key_mutants, stale_write_kept),
+    CAPSTAN_SWITCH(key_mutants, renewed_key_stays_due),
+    CAPSTAN_SWITCH(key_mutants, mark_converted_to_delete),
+    CAPSTAN_SWITCH(key_mutants, seal_unconverted),
+    CAPSTAN_SWITCH(key_mutants, deferred_delete_unconverted),
+    CAPSTAN_SWITCH(key_mutants, converted_ttl_holds_nothing),
+    CAPSTAN_SWITCH(key_mutants, converted_edit_loses_origin),
+    CAPSTAN_SWITCH(key_mutants, index_keeps_rows),
+    CAPSTAN_SWITCH(key_mutants, pending_key_unpublished),
+    CAPSTAN_SWITCH(key_mutants, publication_unanswered),
+    CAPSTAN_SWITCH(key_mutants, replaced_grant_lost),
     CAPSTAN_SWITCH(node::mutants, handover_unfinished),
     CAPSTAN_SWITCH(node::mutants, backup_omits_keyspace),
     CAPSTAN_SWITCH(node::mutants, backup_omits_warnings),

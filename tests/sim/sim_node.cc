@@ -165,6 +165,7 @@ void SimNode::tune_engine(EngineConfig& config) const {
   config.sync_list_keys = options_.sync_list_keys;
   config.sync_deleted_keys = options_.sync_deleted_keys;
   config.stores_keys = options_.key_layout;
+  config.key_observer = observer_.keys;
   config.sync_slice_bytes = options_.sync_slice_bytes;
   config.watch_all_max = options_.watch_all_max;
   config.push_all_max = options_.push_all_max;

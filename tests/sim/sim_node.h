@@ -69,6 +69,7 @@ class SimNode final : public Node {
     std::function<void(int node)> started = [](int) {};
     std::function<void(int node)> turned = [](int) {};  // after each turn
     std::function<void(int node, const Record& record)> synced = [](int, const Record&) {};
+    ap::KeyObserver* keys = nullptr;
   };
 
   SimNode(World& world, const Options& options, Counters& counters, int number,

@@ -196,6 +196,10 @@ TEST_CASE_FIXTURE(KeyLayout, "ap keys: a merge and its expiry are replayed toget
   CHECK(crash_follows_expiry_in_merge() == "");
 }
 
+TEST_CASE_FIXTURE(KeyLayout, "ap keys: renewed keys do not delay the expiry of another one") {
+  CHECK(expiry_follows_renewed_keys() == "");
+}
+
 TEST_CASE("ap keys: a replica that stores rows does not apply the state of a key" *
           doctest::test_suite("rows")) {
   std::vector<Message> pushed;

@@ -25,6 +25,19 @@ inline std::string delete_spares_part_of_sorted_set() {
                            "200; new0 new1; 150; 5");
 }
 
+// More keys are renewed than one sweep reads. They precede an expired key in the schedule.
+inline std::string expiry_follows_renewed_keys() {
+  constexpr std::size_t kRenewed = 600;
+  EngineWorld world(3);
+  for (std::size_t i = 0; i < kRenewed; ++i) {
+    redis(world, 0, "set k" + std::to_string(i) + " v ex 2");
+    redis(world, 0, "expire k" + std::to_string(i) + " 3600");
+  }
+  redis(world, 0, "set last v ex 3");
+  world.run(5 * kSecondTicks);
+  return world.status(1).keys == kRenewed ? "" : "the expired key is still stored";
+}
+
 // An increment of node 0 reaches node 1 just after the deadline of a concurrent TTL. Node 1
 // therefore writes the expiry during the merge. It then crashes after each record of its WAL.
 inline std::string crash_follows_expiry_in_merge() {

@@ -28,7 +28,7 @@ Events concurrent_increments(const std::vector<const Event*>& known, const Event
     if (!later->increments || ttl.renewed_after[later->id]) continue;
     all[later->id] = std::ranges::any_of(known, [&](const Event* seen) {
       return seen->increments && ttl.past[seen->id] && seen->element == later->element &&
-             seen->id / kEventsPerActor == later->id / kEventsPerActor && seen->id < later->id;
+             seen->write_id.actor == later->write_id.actor && seen->id < later->id;
     });
   }
   return all;
@@ -139,7 +139,7 @@ void Oracle::run(Node& node, const Call& call, std::int64_t now) {
     // The delete of an expired value competes with no other write.
     event.deletes = true;
     if (old.winner != nullptr && !old.winner->deletes) {
-      event.stamp = old.shows_value ? call.stamp : old.winner->stamp + 1;
+      event.stamp = old.shows_value ? call.stamp : call.backdate(old.winner->stamp);
     }
   }
   for (const auto& other : events_) {

@@ -9,6 +9,7 @@
 #include <bitset>
 #include <cstddef>
 #include <cstdint>
+#include <functional>
 #include <map>
 #include <memory>
 #include <optional>
@@ -40,6 +41,8 @@ struct Call {
   std::uint64_t stamp = 0;
   std::int64_t amount = 0;  // one bit, which no other increment of the element has
   Dot write_id;
+  // The timestamp just after another one.
+  std::function<std::uint64_t(std::uint64_t)> backdate = [](std::uint64_t at) { return at + 1; };
 };
 
 struct Event {
