@@ -18,6 +18,7 @@ CAPSTAN_KEY_MUTANT(expiry_omits_totals);
 CAPSTAN_KEY_MUTANT(expiry_logged_apart);
 CAPSTAN_KEY_MUTANT(expiry_always_final);
 CAPSTAN_KEY_MUTANT(stale_write_kept);
+CAPSTAN_KEY_MUTANT(empty_key_split);
 CAPSTAN_KEY_MUTANT(renewed_key_stays_due);
 // Conversion (ap/legacy/conversion.h)
 CAPSTAN_KEY_MUTANT(mark_converted_to_delete);

@@ -1,7 +1,8 @@
 // The rows of a conversion in kKeySpace (notation: core/util/coding.h):
 //
 //   'c'        u8 rows remain, vector of the writes at the beginning
-//   'o', key   the key has yet to be published; the value is the TTL of a lease in seconds, or empty
+//   'o', key   the key has yet to be published; the value is the TTL of a lease in seconds, or
+//   empty
 #include "ap/legacy/conversion.h"
 
 #include <algorithm>
@@ -134,6 +135,9 @@ void Conversion::begin() {
   cells_.books().log().tell_elements_apart();
   if (is_empty) return;
   store_state(table_, {true, causal_.vector()});
+  // The digests of the two layouts differ, so a write to a name without data tells the vectors
+  // apart.
+  publish_later(collection_name({}, DataType::kLease));
   load();
 }
 

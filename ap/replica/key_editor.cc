@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "ap/key/mutants.h"
 #include "ap/key/row_place.h"
 #include "ap/replica/key_ledger.h"
 #include "ap/replica/log_record.h"
@@ -12,8 +13,13 @@ namespace capstan::ap {
 
 using StepKind = KeyObserver::Step::Kind;
 
+// A large command is not split while it has emptied its key, because that would remove the TTL.
 KeyCommand& KeyEditor::command_for(ByteView key, std::optional<Stamp> stamp) {
-  if (is_writing(key) && write_->bytes <= options_.slice_bytes) {
+  const auto is_emptied = [this] {
+    const StoredKey& open = write_->edit.key();
+    return !KeyView(open.head(), open.cells()).exists() && !key_mutants::empty_key_split;
+  };
+  if (is_writing(key) && (write_->bytes <= options_.slice_bytes || is_emptied())) {
     return write_->command;
   }
   finish();
@@ -56,9 +62,7 @@ Dot KeyEditor::clear(ByteView key) {
     if (std::ranges::all_of(stored->cells().summary().live, is_deleted)) return {};
   }
   command_for(key).clear();
-  const Dot dot = wrote({StepKind::kClear});
-  write_->bytes = 0;  // a split must not separate it from the first new element
-  return dot;
+  return wrote({StepKind::kClear});
 }
 
 Dot KeyEditor::put(ByteView key, ByteView element, std::string value) {

@@ -58,17 +58,23 @@ void Replica::use_keys() {
   conversion_.begin();
 }
 
-// The rules for rows decide the suspended TTLs and correct the provisional writes first. The write
-// tells apart the vectors of the two layouts, whose digests differ.
+// The rules for rows decide the suspended TTLs and correct the provisional writes first.
 bool Replica::convert(bool may_write) {
   if (wants_keys() && may_write && !provisional_.is_open()) {
     writer_.close_batch();
     journal_.log_mark(mark_of(RecordKind::kStoresKeys, actor()));
     use_keys();
-    if (keys_.has_rows()) editor_.delete_writes(collection_name({}, DataType::kLease), {});
+    if (keys_.has_rows()) {
+      journal_.report({false, "conversion_started", "converting the AP data to cluster version 5"});
+    }
   }
   if (!is_converting()) return false;
-  if (conversion_.step(may_write && !is_publishing())) return true;
+  const bool had_rows = keys_.has_rows();
+  const bool has_more = conversion_.step(may_write && !is_publishing());
+  if (had_rows && !keys_.has_rows()) {
+    journal_.report({false, "conversion_complete", "the AP data is converted"});
+  }
+  if (has_more) return true;
   // Heartbeats describe the state at the last record.
   journal_.log_mark(mark_of(RecordKind::kStoresKeys, actor(), kConversionEnds));
   return false;

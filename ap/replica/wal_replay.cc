@@ -47,10 +47,14 @@ bool WalReplay::run(const Recovered& recovered) {
     return record.position < recovery.position &&
            gap_mark(record).actor.incarnation < recovery.start;
   };
-  holds_record_ = keys_.is_active() && std::ranges::any_of(recovered.records, begins_keys);
+  // The checkpoint can be ahead of the conversion's first record.
+  const RecoveredRecord* first_of_keys = recovered.records.data();
+  for (const RecoveredRecord& record : recovered.records) {
+    if (keys_.is_active() && begins_keys(record)) first_of_keys = &record;
+  }
   bool gap = !recovered.impaired.empty();
   for (const RecoveredRecord& record : recovered.records | std::views::drop_while(is_obsolete)) {
-    if (holds_record_ && begins_keys(record)) holds_record_ = false;
+    holds_record_ = &record < first_of_keys;
     if (record.position < rebuild_.first_wal_position()) continue;
     if (gap && record.position >= std::max(recovered.impaired_position, recovered.impaired_last)) {
       const Incarnation start = start_after_gap(record, checkpointed);
@@ -88,6 +92,7 @@ std::uint64_t WalReplay::gap_number() const {
   std::string bytes;
   put_vector(bytes, causal_.vector());
   put_u64(bytes, causal_.ahead_hash());
+  if (keys_.is_active()) put_u8(bytes, 1);
   return xxh3(bytes) | kGapRecovered;
 }
 

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <array>
+#include <iterator>
 #include <utility>
 
 #include "core/util/check.h"
@@ -275,8 +276,16 @@ void ReplicatedKey::take_head(KeyHead head) {
   }
 }
 
-void ReplicatedKey::finish_join(KeyCell& cell) {
-  if (has_old_totals(cell)) cell.compact(edges());
+// The sender's next write can need its totals. A caller may have accepted that write already.
+void ReplicatedKey::finish_join(KeyCell& cell, const KeyHead& theirs) {
+  if (has_old_totals(cell)) {
+    std::vector<Dot> needed = edges();
+    if (!key_mutants::senders_totals_dropped) {
+      std::ranges::copy(theirs.edges(), std::back_inserter(needed));
+      for (const KeyHead::Writer& one : theirs.writers()) needed.push_back({one.actor, one.last});
+    }
+    cell.compact(needed);
+  }
   const Dot& write = cell.reg.tag.dot;
   if (cell.reg.is_value() && !cell.reg.value) upkeep_.freed.raise(write.actor, write.sequence);
 }
@@ -289,7 +298,7 @@ void ReplicatedKey::join_successor(const Arrival& arrival) {
     const KeyCell& ours = cells_.get(element);
     KeyCell cell = ours;
     cell.join(other, arrival.we_saw, arrival.they_saw);
-    finish_join(cell);
+    finish_join(cell, arrival.state.head);
     if (cell != ours) cells_.set(element, std::move(cell));
   }
 }
@@ -340,7 +349,7 @@ void ReplicatedKey::join_cells(const Arrival& arrival, KeyLosses& losses) {
     KeyCell cell = ours;
     cell.join(other, arrival.we_saw, arrival.they_saw);
     losses.compare(element, ours, other, cell);
-    finish_join(cell);
+    finish_join(cell, arrival.state.head);
     if (cell != ours) changes.emplace_back(element, std::move(cell));
   };
   const DotSpans at_risk = losses.at_risk();

@@ -170,7 +170,7 @@ class ReplicatedKey {
   std::vector<Dot> edges() const;
   void join_cells(const Arrival& arrival, KeyLosses& losses);
   void join_successor(const Arrival& arrival);
-  void finish_join(KeyCell& cell);
+  void finish_join(KeyCell& cell, const KeyHead& theirs);
 
   KeyHead& head_;
   KeyCells& cells_;

@@ -78,6 +78,8 @@ TEST_CASE("mutants: every broken rule of an engine that stores keys is caught") 
       {&score_order_ignores_head, ap::test::delete_spares_part_of_sorted_set},
       {&expiry_omits_totals, ap::test::crash_follows_expiry_in_merge},
       {&expiry_logged_apart, ap::test::crash_follows_expiry_in_merge},
+      {&senders_totals_dropped, ap::test::renewal_follows_expiry_in_batch},
+      {&empty_key_split, ap::test::split_command_empties_key},
       {&renewed_key_stays_due, ap::test::expiry_follows_renewed_keys},
       {&expiry_always_final, ap::test::write_follows_missed_renewal},
       {&stale_write_kept, [] { return late_writes_return(ap::test::WayBack::kOldCopy, 0); }}};
@@ -105,7 +107,8 @@ TEST_CASE("mutants: every broken rule of the conversion to keys is caught") {
       {&publication_unanswered, ap::test::replicas_convert_differently}};
   std::size_t position = 0;
   for (const auto& [mutant, scenario] : rows) {
-    CAPTURE(++position);
+    ++position;
+    CAPTURE(position);
     *mutant = true;
     CHECK(scenario() != "");
     *mutant = false;

@@ -83,6 +83,7 @@ void EngineWorld::start(std::size_t i) {
   config.memtable_bytes_max = memtable_bytes_max_;
   config.seed = i;
   config.sync_deleted_keys = sync_deleted_keys;
+  config.sync_slice_bytes = sync_slice_bytes;
   config.stores_keys = stores_keys;
   config.cluster_version = [this] { return cluster_version; };
   node.clocks = ClockOffsets();

@@ -193,7 +193,9 @@ TEST_CASE_FIXTURE(KeyLayout, "ap keys: a replacement with a TTL is one write, wh
 }
 
 TEST_CASE_FIXTURE(KeyLayout, "ap keys: a merge and its expiry are replayed together") {
+  CHECK(split_command_empties_key() == "");
   CHECK(crash_follows_expiry_in_merge() == "");
+  CHECK(renewal_follows_expiry_in_batch() == "");
 }
 
 TEST_CASE_FIXTURE(KeyLayout, "ap keys: renewed keys do not delay the expiry of another one") {

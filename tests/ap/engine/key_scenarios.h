@@ -25,6 +25,27 @@ inline std::string delete_spares_part_of_sorted_set() {
                            "200; new0 new1; 150; 5");
 }
 
+// One batch has an increment and then a renewal. The receivers expire the increment on arrival.
+inline std::string renewal_follows_expiry_in_batch() {
+  EngineWorld world(3);
+  redis(world, 0, "hincrby h f 10; pexpire h 15");
+  world.run(3);
+  redis(world, 0, "hset h g 1; pexpire h 15");
+  world.run(1);
+  redis(world, 0, "hincrby h f 1; pexpire h 3600000");
+  return expect_everywhere(world, "hget h f", "1");
+}
+
+// The command removes the only element and adds another. It is larger than a slice.
+inline std::string split_command_empties_key() {
+  EngineWorld world(3);
+  world.sync_slice_bytes = 1;
+  world.start(0);
+  world.run(kSecondTicks);
+  redis(world, 0, "flag.enable f; expire f 3600; flag.disable f");
+  return redis(world, 0, "pttl f") == "-1" ? "the TTL is gone" : "";
+}
+
 // More keys are renewed than one sweep reads. They precede an expired key in the schedule.
 inline std::string expiry_follows_renewed_keys() {
   constexpr std::size_t kRenewed = 600;
