@@ -93,7 +93,7 @@ class CellStore {
   }
   void unindex_key(Bucket bucket, const Dot& dot) { index_.remove(bucket, dot); }
   void update_listings(Bucket bucket, const std::string& key, bool added, bool is_key = false);
-  // For ap/legacy/conversion.h. Erased rows keep their entries in the change index, and take no
+  // For ap/replica/conversion.h. Erased rows keep their entries in the change index, and take no
   // revision.
   void rename_index(const ChangeIndex::Renamer& name_for) { index_.rename(name_for); }
   void erase_converted(std::span<const std::pair<std::string, Cell>> rows);

@@ -6,8 +6,8 @@
 #include <algorithm>
 
 #include "ap/key/row_place.h"
-#include "ap/legacy/conversion.h"
-#include "ap/legacy/row_key.h"
+#include "ap/replica/conversion.h"
+#include "ap/replica/legacy_key.h"
 #include "core/util/check.h"
 #include "core/util/concat.h"
 #include "core/util/sliced_task.h"

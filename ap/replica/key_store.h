@@ -42,7 +42,7 @@ class KeyStore {
     std::array<std::uint64_t, kBuckets> with_garbage_in = {};
   };
 
-  // The rows of earlier cluster versions (ap/legacy/conversion.h).
+  // The rows of earlier cluster versions (ap/replica/conversion.h).
   class Unconverted {
    public:
     // Stores the key if it still has rows.

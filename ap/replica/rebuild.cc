@@ -5,9 +5,9 @@
 #include <utility>
 #include <vector>
 
-#include "ap/legacy/conversion.h"
-#include "ap/legacy/row_key.h"
+#include "ap/replica/conversion.h"
 #include "ap/replica/late_write.h"
+#include "ap/replica/legacy_key.h"
 #include "ap/replica/log_record.h"
 #include "ap/replica/moment.h"
 #include "ap/replica/salvaged_keys.h"

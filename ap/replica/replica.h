@@ -41,8 +41,8 @@
 #include <utility>
 #include <vector>
 
-#include "ap/legacy/conversion.h"
 #include "ap/replica/conflict_exchange.h"
+#include "ap/replica/conversion.h"
 #include "ap/replica/key_seeder.h"
 #include "ap/replica/key_sweeper.h"
 #include "ap/replica/rebuild.h"
@@ -128,7 +128,7 @@ class Replica {
 
   // See ReplicaOptions::stores_keys.
   bool stores_keys() const { return keys_.is_active(); }
-  // See ap/legacy/conversion.h. convert() returns whether more work is due.
+  // See ap/replica/conversion.h. convert() returns whether more work is due.
   bool convert(bool may_write);
   bool is_converting() const { return conversion_.is_running(); }
   bool is_converted(const KeyBounds& bounds) { return conversion_.is_ready(bounds); }

@@ -165,7 +165,7 @@ struct SyncRequest {
   // equal ones need not travel.
   bool full = false;
   std::vector<Hash128> digests;
-  bool stores_keys = false;  // the server must have the same layout (ap/legacy/conversion.h)
+  bool stores_keys = false;  // the server must have the same layout (ap/replica/conversion.h)
   // The keys that must be sent whole, because the requester has dropped parts that a delta needs.
   bool small_keys_whole = false;               // if they have a new TTL
   bool all_keys_whole = false;                 // the list would be too long

@@ -114,6 +114,10 @@ std::vector<Dot> edges_of(const KeyHead& head, const KeyUpkeep& upkeep) {
   return all;
 }
 
+bool lacks_total(const KeyHead& head, const std::vector<Dot>& known, const Dot& edge) {
+  return edge.sequence < head.writer(edge.actor).counted && std::ranges::count(known, edge) == 0;
+}
+
 // The answer comes from the heads alone, so it takes no scan of a large key. An expiry of the other
 // side ends where that side does. nullopt: the state is refused.
 std::optional<std::vector<Dot>> edges_for(const KeyHead& head, const KeyUpkeep& upkeep,
@@ -134,11 +138,10 @@ std::optional<std::vector<Dot>> edges_for(const KeyHead& head, const KeyUpkeep& 
     return std::nullopt;
   }
   const std::vector<Dot> known = edges_of(head, upkeep);
-  const bool lacks_total = std::ranges::any_of(needed, [&](const Dot& edge) {
-    return edge.sequence < head.writer(edge.actor).counted &&
-           std::ranges::find(known, edge) == known.end() && !key_mutants::total_not_fetched;
+  const bool lacks_any = std::ranges::any_of(needed, [&](const Dot& edge) {
+    return lacks_total(head, known, edge) && !key_mutants::total_not_fetched;
   });
-  return lacks_total ? std::nullopt : std::optional(std::move(needed));
+  return lacks_any ? std::nullopt : std::optional(std::move(needed));
 }
 
 }  // namespace
@@ -255,14 +258,17 @@ void ReplicatedKey::finalize() { head_.clear(head_.hidden_prefix()); }
 
 std::vector<Dot> ReplicatedKey::edges() const { return edges_of(head_, upkeep_); }
 
-// A whole key brings the totals that its sender had. Later increments can still drop ours.
+// A whole key brings the totals that its sender had. Later increments can still drop ours. A
+// reserved edge counts as known, so it must have its total here.
 bool ReplicatedKey::reserve(const Arrival& arrival) {
   const std::optional<std::vector<Dot>> needed =
       edges_for(head_, upkeep_, arrival, KeyTtl::kNoDeadline - 1);
   if (!needed) return false;
   if (key_mutants::staged_totals_dropped) return true;
+  const std::vector<Dot> known = edges();
   for (const Dot& edge : *needed) {
     const bool is_new = std::ranges::count(upkeep_.reserved, edge) == 0;
+    if (lacks_total(head_, known, edge) && !key_mutants::reserved_total_assumed) continue;
     const bool is_permanent = edge.sequence == head_.writer(edge.actor).cleared;
     if (edge && !is_permanent && is_new) upkeep_.reserved.push_back(edge);
   }

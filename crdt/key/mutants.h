@@ -36,6 +36,7 @@ CAPSTAN_KEY_MUTANT(freed_value_not_fetched);
 CAPSTAN_KEY_MUTANT(total_not_fetched);
 CAPSTAN_KEY_MUTANT(staged_totals_dropped);
 CAPSTAN_KEY_MUTANT(senders_totals_dropped);
+CAPSTAN_KEY_MUTANT(reserved_total_assumed);
 CAPSTAN_KEY_MUTANT(repair_unsent);
 CAPSTAN_KEY_MUTANT(unstable_state_collected);
 CAPSTAN_KEY_MUTANT(restored_write_collected);

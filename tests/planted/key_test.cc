@@ -69,6 +69,9 @@ TEST_CASE("mutants: every broken rule of a key's transfer is caught") {
   CHECK(increment_follows_reserved_expiry() != "");
   CHECK(repair_reaches_peer() != "");
   key_mutants::staged_totals_dropped = key_mutants::repair_unsent = false;
+  key_mutants::reserved_total_assumed = true;
+  CHECK(delta_overtakes_reserved_key() != "");
+  key_mutants::reserved_total_assumed = false;
 }
 
 TEST_CASE("mutants: every broken rule of an engine that stores keys is caught") {
@@ -85,7 +88,8 @@ TEST_CASE("mutants: every broken rule of an engine that stores keys is caught") 
       {&stale_write_kept, [] { return late_writes_return(ap::test::WayBack::kOldCopy, 0); }}};
   std::size_t position = 0;
   for (const auto& [mutant, scenario] : rows) {
-    CAPTURE(++position);
+    ++position;
+    CAPTURE(position);
     CHECK(scenario() == "");
     *mutant = true;
     CHECK(scenario() != "");

@@ -28,6 +28,7 @@ inline std::string delete_spares_part_of_sorted_set() {
 // One batch has an increment and then a renewal. The receivers expire the increment on arrival.
 inline std::string renewal_follows_expiry_in_batch() {
   EngineWorld world(3);
+  world.cut({{0, 1}, {2}});  // the expiries stay tentative
   redis(world, 0, "hincrby h f 10; pexpire h 15");
   world.run(3);
   redis(world, 0, "hset h g 1; pexpire h 15");

@@ -1,4 +1,4 @@
-// Directed histories of engines that convert their rows into keys (ap/legacy/conversion.h). Each
+// Directed histories of engines that convert their rows into keys (ap/replica/conversion.h). Each
 // returns what went wrong, or nothing.
 #pragma once
 
@@ -43,20 +43,17 @@ inline std::string unreplicated_rows_are_converted() {
   return expect_everywhere(world, "smembers s; pttl h; lrange l 0 -1", "new old; -1; a b");
 }
 
-// The sweep of the large set has only begun when its seal is converted.
+// A TTL reaches node 2 after its deadline. The sweep of the sealed set has only begun.
 inline std::string seal_is_converted() {
   RowWorld world;
-  world.run(kSecondTicks);
-  world.cut({{0, 1}, {2}});
   fill_set(world, 0, "s", 6000);
-  redis(world, 0, "pexpire s 100");
+  world.run(kSecondTicks);
   redis(world, 2, "sadd s late");
-  world.crash(1);
-  world.run(8);
-  world.heal();
-  world.run(5);
+  redis(world, 0, "pexpire s 5");
+  world.run(1);
+  world.cut({{0, 1}, {2}});
   world.upgrade();
-  world.start(1);
+  if (redis(world, 2, "scard s") != "1") return "the conversion has revived the set";
   return expect_everywhere(world, "smembers s; pttl s", "late; -1");
 }
 

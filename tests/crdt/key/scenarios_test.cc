@@ -17,6 +17,7 @@ TEST_CASE("key: every directed history reads as documented") {
 
 TEST_CASE("key: a reserved delta stays acceptable") {
   CHECK(increment_follows_reserved_expiry() == "");
+  CHECK(delta_overtakes_reserved_key() == "");
 }
 
 TEST_CASE("key: a delta carries a repair that has left no dot in its cell") {

@@ -35,6 +35,24 @@ inline std::string increment_follows_reserved_expiry() {
   return ours.view(late).read("n").sum == Amount(1) ? "" : "the expired increment is counted";
 }
 
+// A staged whole key has the total at a delete. A delta with that delete arrives before its merge.
+inline std::string delta_overtakes_reserved_key() {
+  const Actor a{{1}, 1}, b{{2}, 1};
+  MemoryKey ours;
+  KeyCommand(ours.open(), {{1}, {a, {1}}}).add("n", 10);
+  MemoryKey theirs = ours;
+  KeyCommand(theirs.open(), {{2}, {b, {1}}}).clear();
+  KeyCommand(ours.open(), {{3}, {a, {2}}}).add("n", 1);
+
+  const VersionVector we_saw = vector_of({{a, {2}}}), they_saw = vector_of({{a, {1}}, {b, {1}}});
+  if (!ours.open().reserve({theirs.state, they_saw, we_saw})) return "a whole key is refused";
+  const KeyState delta = theirs.delta_for(we_saw);
+  if (!ours.open().receive({delta, they_saw, we_saw}, {a, {3}}, {})) {
+    ours.open().receive({theirs.state, they_saw, we_saw}, {a, {3}}, {});
+  }
+  return ours.view({}).read("n").sum == Amount(1) ? "" : "the deleted increment is counted";
+}
+
 // A repair repeats the removal of the first of two increments. The peer's vector covers both.
 inline std::string repair_reaches_peer() {
   const Actor writer{{1}, 1}, repairer{{2}, 1};

@@ -1,4 +1,4 @@
-#include "ap/legacy/row_key.h"
+#include "ap/replica/legacy_key.h"
 
 #include <algorithm>
 #include <limits>
@@ -219,8 +219,8 @@ std::vector<KeyTtl> RowKey::ttls(const Writes& writes, Survey& survey) const {
     survey.is_pending |= has_ended || is_suspended || time.expired || time.continues;
     if (has_ended) continue;
     KeyTtl ttl{one.dot, time.ms < kNever ? time.ms : KeyTtl::kNoDeadline, time.lease};
-    const bool is_of_string = time.content ? time.content == content()
-                                           : time.expired && time.expired->covers(content());
+    const bool is_of_string =
+        time.content ? time.content == content() : time.expired && time.expired->covers(content());
     ttl.string = is_of_string ? origin() : time.lineage();
     if (is_suspended) ttl.deadline = std::exchange(ttl.lease, 0);
     DotSpans held;

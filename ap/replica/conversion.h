@@ -4,9 +4,9 @@
 //     rows ── begin(), logged ──► converting ── step() ... ──► keys
 //
 // After begin() no row changes, and the replica exchanges only keys. A read builds an unconverted
-// key from its rows (ap/legacy/row_key.h). The first change of the key, or else step(), stores that
-// result and erases the rows. This is not logged, because it gives the same result after a crash.
-// A large key moves in several steps, and its head comes first.
+// key from its rows (ap/replica/legacy_key.h). The first change of the key, or else step(), stores
+// that result and erases the rows. This is not logged, because it gives the same result after a
+// crash. A large key moves in several steps, and its head comes first.
 //
 // Replicas can convert a pending key differently. A replica therefore publishes such a key with a
 // write that makes its peers fetch it whole. Each peer then does the same, once. All end with the

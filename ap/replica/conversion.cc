@@ -3,7 +3,7 @@
 //   'c'        u8 rows remain, vector of the writes at the beginning
 //   'o', key   the key has yet to be published; the value is the TTL of a lease in seconds, or
 //   empty
-#include "ap/legacy/conversion.h"
+#include "ap/replica/conversion.h"
 
 #include <algorithm>
 #include <utility>
@@ -11,7 +11,7 @@
 
 #include "ap/key/mutants.h"
 #include "ap/key/row_place.h"
-#include "ap/legacy/row_key.h"
+#include "ap/replica/legacy_key.h"
 #include "ap/wire/packed.h"
 #include "core/storage/memory_base.h"
 #include "core/util/check.h"
