@@ -99,16 +99,12 @@ void KeyLedger::replaced(const KeyPages::Replaced& old, const KeyCell& cell,
   const auto was_seen = [&](const Dot& write) {
     return !is_slice && (saw == nullptr || saw->covers(write));
   };
-  // A slice does not show whether the write had lost before it was deleted.
-  const auto is_hidden = [&](const Dot& write) {
-    return !now_.contains(write) && !(is_slice && before_.contains(write));
-  };
   const KeyRegister& reg = old.cell.reg;
   if (!reg.tag.dot && cell.reg.tag.dot) {
     const std::optional<LwwTag> collected = books_.revived(row_at(key_.name(), old.element));
     if (collected && was_seen(collected->dot)) books_.superseded(collected->dot);
   } else if (reg.tag.dot != cell.reg.tag.dot) {
-    if (reg.is_value() && is_hidden(reg.tag.dot)) {
+    if (reg.is_value() && !now_.contains(reg.tag.dot)) {
       note_hidden(reg.tag.dot);
     } else if (was_seen(reg.tag.dot)) {
       books_.superseded(reg.tag.dot);

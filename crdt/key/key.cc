@@ -266,7 +266,8 @@ bool ReplicatedKey::reserve(const Arrival& arrival) {
   if (!needed) return false;
   if (key_mutants::staged_totals_dropped) return true;
   const std::vector<Dot> known = edges();
-  for (const Dot& edge : *needed) {
+  for (Dot edge : *needed) {
+    edge.sequence = std::min(edge.sequence, head_.writer(edge.actor).last);
     const bool is_new = std::ranges::count(upkeep_.reserved, edge) == 0;
     if (lacks_total(head_, known, edge) && !key_mutants::reserved_total_assumed) continue;
     const bool is_permanent = edge.sequence == head_.writer(edge.actor).cleared;
