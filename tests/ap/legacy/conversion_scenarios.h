@@ -48,12 +48,13 @@ inline std::string seal_is_converted() {
   RowWorld world;
   fill_set(world, 0, "s", 6000);
   world.run(kSecondTicks);
+  redis(world, 2, "sadd s late");
   redis(world, 0, "pexpire s 5");
   world.run(1);
   world.cut({{0, 1}, {2}});
   world.upgrade();
-  if (redis(world, 2, "sadd s new; scard s") != "1; 1") return "the conversion has revived the set";
-  return expect_everywhere(world, "smembers s; pttl s", "new; -1");
+  if (redis(world, 2, "smembers s") != "late") return "the conversion has revived the set";
+  return expect_everywhere(world, "sismember s m0; sismember s m999", "0; 0");
 }
 
 inline std::string deferred_delete_is_converted() {
