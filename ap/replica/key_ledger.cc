@@ -18,6 +18,20 @@ WriteFate fate_of_hidden(const KeyHead& head, const Dot& write) {
                                                                        : WriteFate::kSuperseded;
 }
 
+// The merge has listed the register if a client could see it.
+void note_loser(Books& books, const StoredKey& key, ByteView element, const KeyRegister& loser) {
+  const Dot& write = loser.tag.dot;
+  if (books.log().lists(write)) return;
+  const bool is_cleared = fate_of_hidden(key.head(), write) == WriteFate::kSuperseded;
+  if (loser.deletes && is_cleared) {
+    books.collected(row_at(key.name(), element), loser.tag);  // it was waiting for that
+  } else if (loser.deletes && key.head().visible().contains(write)) {
+    books.merged(write);
+  } else {
+    is_cleared ? books.superseded(write) : books.expired(write);
+  }
+}
+
 }  // namespace
 
 void each_fate(const StoredKey& key, const std::function<void(const Dot&, WriteFate)>& visit) {
@@ -45,12 +59,11 @@ void note_write(Books& books, const Dot& write, const KeyState& delta) {
   if (std::ranges::none_of(delta.cells, is_written)) books.merged(write);
 }
 
-void note_merged_deletes(Books& books, const StoredKey& key, const KeyArrival& arrival) {
+void note_arrived_losers(Books& books, const StoredKey& key, const KeyArrival& arrival) {
   for (const auto& [element, theirs] : arrival.state.cells) {
     const Dot& write = theirs.reg.tag.dot;
-    if (theirs.reg.deletes && !arrival.we_saw.covers(write) &&
-        key.cells().get(element).reg.tag.dot != write && key.cells().get(element).reg.deletes) {
-      books.merged(write);
+    if (write && !arrival.we_saw.covers(write) && key.cells().get(element).reg.tag.dot != write) {
+      note_loser(books, key, element, theirs.reg);
     }
   }
 }
@@ -104,15 +117,13 @@ void KeyLedger::replaced(const KeyPages::Replaced& old, const KeyCell& cell,
     const std::optional<LwwTag> collected = books_.revived(row_at(key_.name(), old.element));
     if (collected && was_seen(collected->dot)) books_.superseded(collected->dot);
   } else if (reg.tag.dot != cell.reg.tag.dot) {
-    if (reg.is_value() && !now_.contains(reg.tag.dot)) {
-      note_hidden(reg.tag.dot);
-    } else if (was_seen(reg.tag.dot)) {
-      books_.superseded(reg.tag.dot);
-    } else if (reg.deletes && !before_.contains(reg.tag.dot)) {
-      // The tombstone was waiting for its collection, so no conflict is reported.
+    if (saw != nullptr && !saw->covers(reg.tag.dot)) {
+      note_loser(books_, key_, old.element, reg);
+    } else if (reg.deletes && !cell.reg.tag.dot) {
       books_.collected(row_at(key_.name(), old.element), reg.tag);
-    } else if (reg.deletes && cell.reg.deletes && !saw->covers(reg.tag.dot)) {
-      books_.merged(reg.tag.dot);
+    } else if (!is_slice) {
+      const bool is_hidden = reg.is_value() && !now_.contains(reg.tag.dot);
+      is_hidden ? note_hidden(reg.tag.dot) : books_.superseded(reg.tag.dot);
     }
   }
   if (!old.cell.slots.empty() && !old.cell.exists(before_)) {

@@ -2,6 +2,10 @@
 //
 // A delete or an expiry changes only the head, so the head tells the final status of a hidden write
 // for as long as its cell is stored. A command is one write, and has the best status of its cells.
+//
+// Invariant: the first replica that drops a register enters it. That replica replaces it with a
+// command, collects it, or merges it with a side that has not seen it. A sync from a replica that
+// has dropped it already tells no reason, and enters nothing.
 #pragma once
 
 #include <functional>
@@ -17,8 +21,8 @@ void each_fate(const StoredKey& key, const std::function<void(const Dot&, WriteF
 // Enters a write that leaves no register to tell its status, such as an EXPIRE or an increment.
 void note_write(Books& books, const Dot& write, const KeyState& delta);
 
-// Enters the arrived deletes that have lost to another delete in the merge.
-void note_merged_deletes(Books& books, const StoredKey& key, const KeyArrival& arrival);
+// Enters the arrived registers that have lost in the merge. Its losses must be listed first.
+void note_arrived_losers(Books& books, const StoredKey& key, const KeyArrival& arrival);
 
 // The entry of ap/replica/collected_deletes.h for the hidden registers of a key. They have won over
 // earlier concurrent writes, as tombstones do.

@@ -180,7 +180,7 @@ void KeyMerger::join(KeyEdit& edit, const ReplicatedKey::Arrival& arrival) {
       log_loss(cells_.books(), key, loss);
     }
   }
-  note_merged_deletes(cells_.books(), key, arrival);
+  note_arrived_losers(cells_.books(), key, arrival);
   log_hidden_increments(key, arrival.state);
   edit.commit();
 }
