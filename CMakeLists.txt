@@ -92,6 +92,7 @@ capstan_unit(capstan_cp all FILES cp/*.cc)
 
 capstan_library(capstan_ap capstan_engine absl::btree)
 capstan_unit(capstan_ap key FILES ap/key/*.cc)
+capstan_unit(capstan_ap legacy FILES ap/legacy/*.cc)
 capstan_unit(capstan_ap all FILES ap/*.cc)
 if(CMAKE_CXX_COMPILER_ID STREQUAL "GNU" AND CMAKE_UNITY_BUILD AND NOT CAPSTAN_SANITIZE)
   # GCC's default inlining budget for a unit runs out before it covers the write path.

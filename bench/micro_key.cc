@@ -9,8 +9,8 @@
 #include <utility>
 #include <vector>
 
-#include "ap/engine/replica_data.h"
 #include "ap/key/stored_key.h"
+#include "ap/legacy/replica_data.h"
 #include "bench/replica_pair.h"
 
 namespace capstan::ap {

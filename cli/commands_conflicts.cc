@@ -79,8 +79,8 @@ int conflicts_command(Cli& cli) {
     } else if (one->rule == kOrphanRule) {
       cli.print(lost_row_text(one->key) + "  " + lost + "  " + won + "  " + one->loser_id);
     } else if (is_misrouted(*one) || is_list_edit(*one)) {
-      cli.print(late_write_text(*one) + "  " + won + "  " +
-                time_ago(one->loser_wall) + "  " + one->loser_id);
+      cli.print(late_write_text(*one) + "  " + won + "  " + time_ago(one->loser_wall) + "  " +
+                one->loser_id);
     } else {
       cli.print(row_text(one->key) + "  " + lost + "  lost to  " + won + "  " +
                 time_ago(one->loser_wall) + "  " + one->loser_id);
@@ -129,8 +129,7 @@ int repeat_writes(Cli& cli, const std::vector<Conflict>& writes) {
     return kExitRefused;
   }
   OrExit<std::int64_t> deadline = -2;
-  if (std::ranges::any_of(writes, &Conflict::loser_deletes) ||
-      is_renewed(writes.front())) {
+  if (std::ranges::any_of(writes, &Conflict::loser_deletes) || is_renewed(writes.front())) {
     deadline = read_deadline(cli, key_of_row(writes.front().key));
   }
   if (!deadline) return deadline.error();
@@ -180,9 +179,11 @@ int restore_command(Cli& cli) {
     return kExitNotFound;
   }
   const Conflict& lost = found->second;
-  if (std::next(found) != end) {
+  const auto twin =
+      std::find_if(found, end, [&](const auto& other) { return other.second.epoch != lost.epoch; });
+  if (twin != end) {
     return cli.usage("this write ID exists in several keyspaces, for the keys " +
-                     row_text(lost.key) + " and " + row_text(std::next(found)->second.key) +
+                     row_text(lost.key) + " and " + row_text(twin->second.key) +
                      ". Select one with --keyspace=PREFIX. Nothing changed.");
   }
   if (lost.rule == kOrphanRule) {
@@ -211,10 +212,12 @@ int restore_command(Cli& cli) {
   }
   if (is_lost_increment(lost) && !is_element(lost.key)) return repeat_writes(cli, {lost});
   if (is_element(lost.key)) {
-    const std::string advice =
-        is_lost_increment(lost) ? "an increment; add it again" : restore_advice(lost.key);
-    report_not_restored("cannot restore " + advice + " in redis-cli for " +
-                        row_text(lost.key) + " " + value_of(lost.loser_value, lost.loser_deletes));
+    for (const auto& [id, part] : std::ranges::subrange(found, end)) {
+      const std::string advice =
+          is_lost_increment(part) ? "an increment; add it again" : restore_advice(part.key);
+      report_not_restored("cannot restore " + advice + " in redis-cli for " + row_text(part.key) +
+                          " " + value_of(part.loser_value, part.loser_deletes));
+    }
     return kExitUsage;
   }
   RequestBody again = PutRequest{.key = lost.key, .value = lost.loser_value};

@@ -48,7 +48,7 @@ int explain_command(Cli& cli) {
   const auto members = cli.members_to_ask();
   if (!members) return members.error();
   std::map<Parts, std::pair<std::vector<std::string>, ExplainResult>> views;
-  std::map<std::string, Conflict> lost;
+  std::map<std::pair<std::string, std::string>, Conflict> lost;
   std::vector<std::string> silent;
   std::string json;
   for (const PeerStatus& member : *members) {
@@ -67,7 +67,9 @@ int explain_command(Cli& cli) {
     } else {
       json += (json.empty() ? "" : ",") + ("{\"name\":\"" + member.name + "\",") +
               answer.json.substr(1);
-      for (const Conflict& conflict : result->lost) lost.try_emplace(conflict.loser_id, conflict);
+      for (const Conflict& conflict : result->lost) {
+        lost.try_emplace({conflict.loser_id, conflict.key}, conflict);
+      }
       auto& [names, view] = views[told_of(*result)];
       names.push_back(member.name);
       view = std::move(*result);
@@ -96,7 +98,7 @@ int explain_command(Cli& cli) {
     const std::string part = conflict.field.empty() ? conflict.type : printable(conflict.field);
     cli.print("lost  " + (part.empty() ? "" : part + "  ") +
               (conflict.loser_deletes ? "(deleted)" : printable(conflict.loser_value)) +
-              "  written " + time_ago(conflict.loser_wall) + "  " + id + ", overwritten by " +
+              "  written " + time_ago(conflict.loser_wall) + "  " + id.first + ", overwritten by " +
               conflict.winner_id);
   }
   if (std::ranges::any_of(lost, [](const auto& one) { return one.second.type.empty(); })) {

@@ -4,6 +4,7 @@
 #include <chrono>
 #include <optional>
 #include <set>
+#include <tuple>
 #include <utility>
 #include <vector>
 
@@ -50,7 +51,8 @@ class LogUnion {
     }
   }
 
-  std::map<std::pair<std::uint64_t, std::string>, Conflict> entries;  // by epoch and ID
+  // By epoch, ID and row.
+  std::map<std::tuple<std::uint64_t, std::string, std::string>, Conflict> entries;
   std::uint64_t dropped = 0;
   std::optional<ApiAnswer> refusal;
 
@@ -60,7 +62,8 @@ class LogUnion {
     if (conflict.loser_deletes && conflict.winner_deletes) return;
     // One member may have dropped the value, and only one may know the deadline.
     Conflict& kept =
-        entries.try_emplace({conflict.epoch, conflict.loser_id}, conflict).first->second;
+        entries.try_emplace({conflict.epoch, conflict.loser_id, conflict.key}, conflict)
+            .first->second;
     const std::int64_t expires_ms = std::max(kept.loser_expires_ms, conflict.loser_expires_ms);
     if (kept.loser_value.empty()) kept = std::move(conflict);
     kept.loser_expires_ms = expires_ms;
@@ -134,12 +137,15 @@ OrExit<ConflictList> read_conflicts(Cli& cli) {
       if (log.refusal) return std::unexpected(cli.refuse(*log.refusal, true));
       missing.insert(member.name);
     }
-    for (auto& [key, conflict] : log.entries) list.entries.emplace(key.second, std::move(conflict));
+    for (auto& [key, conflict] : log.entries)
+      list.entries.emplace(std::get<1>(key), std::move(conflict));
     list.dropped += log.dropped;
   }
   drop_unnamed_twins(list.entries);
+  std::map<std::pair<std::uint64_t, std::string>, bool> is_taken;
   for (auto& [key, conflict] : archive.entries) {
-    if (list.entries.contains(conflict.loser_id)) {
+    const std::string& id = conflict.loser_id;
+    if (is_taken.try_emplace({conflict.epoch, id}, list.entries.contains(id)).first->second) {
       conflict.loser_id = std::to_string(conflict.epoch) + "/" + conflict.loser_id;
     }
     list.entries.emplace(conflict.loser_id, conflict);

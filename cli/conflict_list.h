@@ -11,8 +11,8 @@
 namespace capstan::node {
 
 struct ConflictList {
-  // By the ID of the losing write. Two AP keyspaces can use the same ID. An archived ID that is not
-  // unique gets the prefix "EPOCH/".
+  // By the ID of the losing write, which has an entry for each row that it has lost. Two AP
+  // keyspaces can use the same ID. An archived ID that is not unique gets the prefix "EPOCH/".
   std::multimap<std::string, Conflict> entries;
   std::uint64_t dropped = 0,
                 evicted = 0;  // entries without their values, and entries that are gone

@@ -73,7 +73,7 @@ struct EngineConfig {
   std::size_t sync_list_keys = kSyncListKeys;            // AP: listed in one turn for a full join
   std::size_t sync_deleted_keys = kCollectedDeletesMax;  // AP: that a full sync lists
   ap::KeyObserver* key_observer = nullptr;               // AP: for tests
-  bool stores_keys = false;                              // AP: see ap::ReplicaOptions
+  bool stores_keys = true;                               // AP: see ap::ReplicaOptions
   std::size_t sync_slice_bytes = kSyncSliceBytes;        // AP: of keys and values, about
   std::size_t watch_all_max = kWatchAllMembersMax;       // AP: members; see core/util/limits.h
   std::size_t push_all_max = kDirectPushMembersMax;      // AP: the same

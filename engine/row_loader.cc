@@ -5,6 +5,7 @@
 #include <utility>
 #include <variant>
 
+#include "core/util/concat.h"
 #include "datatypes/data_command.h"
 #include "datatypes/element.h"
 #include "datatypes/expiry.h"
@@ -49,6 +50,10 @@ void RowLoader::add_collections(ByteView key, const DataRequest* request) {
 
 void RowLoader::add_key(ByteView key, bool reads_value, const DataRequest* request) {
   if (lookups_left_ == 0) return;
+  if (!head_prefix_.empty()) {
+    load(Space::kNow, concat(head_prefix_, key));
+    return;
+  }
   add_row(key, reads_value);
   if (expiring(table_) > 0) add_row(expiry_name(key), true);
   if (collections(table_) > 0) add_collections(key, request);
@@ -56,7 +61,8 @@ void RowLoader::add_key(ByteView key, bool reads_value, const DataRequest* reque
 
 void RowLoader::add_range(const KeyRange& range, bool reads_values) {
   if (range.end.empty()) return add_key(range.key, reads_values);
-  load(row_space(), range.key, Lookup::kFirstFrom);
+  load(head_prefix_.empty() ? row_space() : Space::kNow, concat(head_prefix_, range.key),
+       Lookup::kFirstFrom);
 }
 
 template <class Operation>

@@ -19,9 +19,12 @@ class RowLoader {
   // Locates the value of a row of Space::kNow. The key is empty if the row holds the value.
   using ValueKey = std::pair<Space, std::string> (*)(ByteView name, ByteView row);
 
-  // Without `value_key`, the table is that of an AP replica.
+  // Without `value_key`, the table is that of an AP replica that stores rows.
   explicit RowLoader(const Table& table, ValueKey value_key = nullptr)
       : table_(table), value_key_(value_key) {}
+
+  // For a table of AP keys. It loads their heads, which are rows of Space::kNow with this prefix.
+  RowLoader(const Table& table, ByteView head_prefix) : table_(table), head_prefix_(head_prefix) {}
 
   void add(const RequestBody& body);
   void add(const TxnRequest& txn);
@@ -42,7 +45,8 @@ class RowLoader {
   Space row_space() const { return value_key_ != nullptr ? Space::kNow : Space::kCell; }
 
   const Table& table_;
-  ValueKey value_key_;
+  ValueKey value_key_ = nullptr;
+  ByteView head_prefix_;
   std::size_t lookups_left_ = kLookupsMax;
   PageLoad last_;
 };

@@ -361,8 +361,6 @@ capstan_suite(sim/cp_30 LABELS simulation fast SECONDS 3 EXIT_CODE
   COMMAND $<TARGET_FILE:sim> --mode=cp --seed=20001 --count=30 --jobs=1)
 capstan_suite(sim/ap_200 LABELS simulation fast SECONDS 20 EXIT_CODE
   COMMAND $<TARGET_FILE:sim> --mode=ap --seed=1 --count=200 --jobs=1)
-capstan_suite(sim/ap_keys_100 LABELS simulation fast SECONDS 10 EXIT_CODE
-  COMMAND $<TARGET_FILE:sim> --mode=ap --with=key_layout --seed=1 --count=100 --jobs=1)
 capstan_suite(sim/cp_1000 LABELS simulation long SECONDS 100 EXIT_CODE
   COMMAND $<TARGET_FILE:sim> --mode=cp --seed=20001 --count=1000 --jobs=${cores})
 capstan_suite(sim/ap_10000 LABELS simulation long SECONDS 600 EXIT_CODE

@@ -2,7 +2,6 @@
 
 #include <variant>
 
-#include "ap/engine/deferred_expiry.h"
 #include "ap/wire/mutants.h"
 #include "core/util/clock_offsets.h"
 
@@ -34,7 +33,7 @@ void ClockGuard::begin_turn(Now system, const Context& context) {
   replica_.begin_turn(time);
   if (!replica_.provisional().is_open() || context.stopped) return;
   if (alone || (clock_.evidence() != Evidence::kNone && !replica_.provisional().any())) {
-    resolve_deferred_expiry(replica_, table_);
+    verified_();
     replica_.close_provisional();
   }
 }
@@ -63,7 +62,7 @@ bool ClockGuard::admits(const Body& body, const Context& context) {
   if (incomplete && now_.monotonic - *first_heartbeat_ < kSecond) return false;
 
   if (!measured) clock_.trust_wall_clock();
-  resolve_deferred_expiry(replica_, table_);
+  verified_();
   if (wrong && upgraded) replica_.correct_provisional(*beat, tolerance, conclusive);
   replica_.close_provisional();
   begin_turn(system_, context);

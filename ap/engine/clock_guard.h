@@ -6,7 +6,9 @@
 #pragma once
 
 #include <cstddef>
+#include <functional>
 #include <optional>
+#include <utility>
 
 #include "ap/replica/replica.h"
 #include "ap/replica/replica_clock.h"
@@ -24,8 +26,9 @@ class ClockGuard {
     bool stopped = false;     // the replica has made its last record
   };
 
-  ClockGuard(const EngineConfig& config, Replica& replica, const Table& table)
-      : config_(config), replica_(replica), table_(table) {}
+  // `verified` runs before the provisional writes are corrected.
+  ClockGuard(const EngineConfig& config, Replica& replica, std::function<void()> verified)
+      : config_(config), replica_(replica), verified_(std::move(verified)) {}
 
   // Call this once, after the replica has recovered.
   void start();
@@ -42,7 +45,7 @@ class ClockGuard {
  private:
   const EngineConfig& config_;
   Replica& replica_;
-  const Table& table_;
+  std::function<void()> verified_;
   ReplicaClock clock_{nullptr, 0};
   Now system_, now_;
   std::optional<Micros> first_heartbeat_;  // monotonic

@@ -8,7 +8,7 @@
 
 namespace capstan::ap {
 
-void DataSummary::update(const Replica& replica, const Table& table, const Reclaimer& reclaimer) {
+void DataSummary::update(const Replica& replica, const Table& table, const DataRules& rules) {
   vector = replica.vector();
   digest = replica.digest();
   tombstones = replica.tombstones();
@@ -18,7 +18,7 @@ void DataSummary::update(const Replica& replica, const Table& table, const Recla
   revision = replica.revision();
   stored_keys = replica.keys() + collections(table);
   stored_databases = database_sizes(table);
-  deleted_keys = reclaimer.deleted_keys_if_few().value_or(deleted_keys);
+  deleted_keys = rules.deleted_keys(false).value_or(deleted_keys);
 }
 
 std::uint64_t DataSummary::keys() const {

@@ -6,15 +6,15 @@
 #include <cstdint>
 #include <vector>
 
+#include "ap/engine/data_rules.h"
 #include "ap/engine/key_count.h"
-#include "ap/engine/reclaimer.h"
 #include "ap/replica/replica.h"
 
 namespace capstan::ap {
 
 struct DataSummary {
   // Takes constant time. With many sweeps in progress, deleted_keys keeps its previous value.
-  void update(const Replica& replica, const Table& table, const Reclaimer& reclaimer);
+  void update(const Replica& replica, const Table& table, const DataRules& rules);
   // Both leave out the deleted keys.
   std::uint64_t keys() const;
   std::vector<DatabaseSize> databases() const;

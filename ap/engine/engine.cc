@@ -78,6 +78,7 @@ Engine::Engine(EngineConfig config, Base& base, Disk& disk, Sender& sender, Reco
   State& s = *state_;
   s.names.load();
   s.replica.recover(recovered);
+  s.rules = make_data_rules(s.config, s.replica, s.table);
   if (!recovered.records.empty()) s.checkpointer.wal_durable(recovered.records.back().position);
   s.clock.start();
   s.members.recover();
@@ -94,7 +95,10 @@ void Engine::expect(std::span<const ByteView> keys) const {
   store.is_active() ? store.expect(keys) : state_->table.expect(Space::kCell, keys);
 }
 
-RowLoader Engine::row_loader() const { return RowLoader(state_->table); }
+RowLoader Engine::row_loader() const {
+  const Table& table = state_->table;
+  return state_->replica.stores_keys() ? RowLoader(table, kHeadPrefix) : RowLoader(table);
+}
 
 Engine::~Engine() = default;
 
@@ -104,7 +108,7 @@ void Engine::begin_turn(Now now) {
 
 void Engine::State::begin_turn(Now now) {
   requests.begin_turn(wal.pressure().bytes());
-  reclaimer.begin_turn(wal.pressure().congested());
+  rules->begin_turn(wal.pressure().congested());
   clock.begin_turn(now, clock_context());
   checkpointer.begin_turn();
 }
@@ -138,8 +142,7 @@ void Engine::State::tick() {
     }
     finish_merge();
     end_keys();
-    if (!replica.stores_keys() && may_build_indexes(config, table))
-      rank_indexes.step(config.cluster_version());
+    rules->tick();
   });
   ended ? finish_tick() : jobs.then([this] { finish_tick(); });
 }
@@ -206,16 +209,13 @@ bool Engine::State::may_reclaim() const {
 void Engine::State::end_keys() {
   if (!sweep() || served_ticks % (kSecond / kTick) != 0) return;
   summary.expiring_keys = replica.expiring_keys();
-  reclaimer.resume();
-  if (present.front().id != config.self || replica.is_converting()) return;
-  replica.stores_keys() ? markers.advance() : requests.forget_lasting();
+  rules->each_second(present.front().id == config.self && !replica.is_converting());
 }
 
 // The first reachable member sweeps, the others only what it leaves. Returns false if it could not
 // begin.
 bool Engine::State::sweep() {
   constexpr Micros kLeft = 5 * kSecond;
-  constexpr Micros kBacklogInterval = 3 * kMillisecond;
   next_sweep.reset();
   const Micros upto = horizon.advance(
       {.monotonic = clock.now().monotonic,
@@ -226,32 +226,18 @@ bool Engine::State::sweep() {
                            !replica.has_staged_sync() && !mutants::expiry_awaits_all});
   if (convert()) next_sweep = clock.now().monotonic + kMillisecond;
   const bool may_write = stop == Stop::kNo && may_reclaim() && checkpointer.has_room();
-  if (!may_write && !replica.stores_keys()) return false;
   const auto rank = static_cast<std::size_t>(
       std::count_if(present.begin(), std::ranges::find(present, config.self, &Member::id),
                     [this](const Member& member) { return membership.reachable(member.id); }));
-  const Micros delay = rank == 0 ? 0 : kLeft;
-  if (replica.stores_keys()) {
-    const bool has_room = stop < Stop::kMark && checkpointer.has_room();
-    if (key_reclaimer.advance({upto - delay, rank, may_write, has_room})) {
-      next_sweep = clock.now().monotonic + kMillisecond;
-    }
-    return may_write;
-  }
-  const auto may_expire = [&] {
-    if (rank == 0 || mutants::standby_joins_backlog) return true;
-    return standby.may_expire(reclaimer.first_overdue(upto - delay), rank, clock.now().monotonic);
-  };
-  const bool prepared = !replica.moments().any() || reclaimer.prepare_expiry_scan();
-  if (prepared) {
-    reclaimer.advance();
-    if (may_expire() && reclaimer.expire(upto - delay)) {
-      next_sweep = clock.now().monotonic + kMillisecond;
-    }
-  }
-  reclaimer.finalize(delay);
-  if (reclaimer.is_exhausted()) next_sweep = clock.now().monotonic + kBacklogInterval;
-  return prepared;
+  const DataRules::Swept swept =
+      rules->sweep({.upto = upto,
+                    .delay = rank == 0 ? 0 : kLeft,
+                    .monotonic = clock.now().monotonic,
+                    .rank = rank,
+                    .may_write = may_write,
+                    .has_room = stop < Stop::kMark && checkpointer.has_room()});
+  if (swept.again_in) next_sweep = clock.now().monotonic + *swept.again_in;
+  return swept.has_begun;
 }
 
 // A conversion changes no read, so neither a mode switch nor a handover pauses it. Peers that have
@@ -260,7 +246,7 @@ bool Engine::State::convert() {
   if (stop >= Stop::kMark || !checkpointer.has_room() || wal.pressure().congested()) return false;
   const bool stored_keys = replica.stores_keys();
   const bool has_more = replica.convert(disk.deletes_allowed());
-  if (replica.stores_keys() != stored_keys) reclaimer.forget_all();
+  if (replica.stores_keys() != stored_keys) rules = make_data_rules(config, replica, table);
   return has_more;
 }
 
@@ -361,10 +347,8 @@ void Engine::State::advance_publication() {
   });
 }
 
-// Writes that survive a seal must be visible to the next read.
 void Engine::State::finish_merge() {
-  if (stop < Stop::kMark && !wal.pressure().congested()) marks.send_answers();
-  if (replica.has_seal_notices() && may_reclaim()) reclaimer.advance();
+  rules->after_merge(stop < Stop::kMark && !wal.pressure().congested(), may_reclaim());
 }
 
 // To wake every peer for a few writes costs more than the writes do. So who writes without a pause
@@ -560,9 +544,11 @@ Engine::Fingerprint Engine::fingerprint() const {
   const Replica& replica = state_->replica;
   // No vector covers the writes that this actor owes.
   const Actor actor = replica.owes_writes() ? replica.actor() : Actor();
+  // The digest of a converting replica has the rows that remain.
+  const std::uint64_t progress = replica.is_converting() ? replica.converted_rows() << 32 : 0;
   return {.vector = replica.vector(),
           .digest = replica.digest(),
-          .ahead_hash = replica.ahead_hash() + actor.node.value + actor.incarnation,
+          .ahead_hash = replica.ahead_hash() + actor.node.value + actor.incarnation + progress,
           .actor = replica.actor(),
           .clock = replica.trusted_stamp(),
           .provisional = replica.provisional().is_open(),

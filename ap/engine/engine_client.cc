@@ -306,8 +306,9 @@ bool Engine::State::must_wait(const Request& request) {
     return true;
   }
   if (awaits_merge(request) || awaits_contents(request)) return true;
-  return reclaimer.may_have_work() && is_write(request.body) && may_apply(request) &&
-         !requests.prepare(request.body);
+  return is_write(request.body) && !rules->prepare(request.body, [&] {
+    return may_apply(request) && !requests.is_refused(request.body);
+  });
 }
 
 // Whether Submission::admitted() would let a write run now.
@@ -328,7 +329,7 @@ bool Engine::State::awaits_contents(const Request& request) const {
   const bool quorum_only = request.levels.read == ConsistencyLevel::kQuorum &&
                            !membership.all_reachable() && !mutants::local_renewal_awaited;
   const auto check = [&](const KeyBounds& bounds) {
-    awaits |= marks.awaits_contents(bounds, quorum_only);
+    awaits |= rules->awaits_contents(bounds, quorum_only);
   };
   each_named_range(request.body, check);
   if (uses_lease(request.body)) check(KeyBounds::between(std::string(kElementArea), {}));
@@ -370,7 +371,7 @@ bool Engine::State::reads_staged_rows(const RequestBody& body) {
   const auto check_key = [&](ByteView key) { check(KeyBounds(KeyRange{std::string(key), {}})); };
   check_key(SyncStage::kUsersKey);
   const std::optional<KeyBounds> page =
-      replica.is_publishing() ? scan_page_bounds(replica, table, body) : std::nullopt;
+      replica.is_publishing() ? scan_page_bounds(*rules, body) : std::nullopt;
   page ? check(*page) : each_named_range(body, check);
   if (uses_lease(body)) check_key(SyncStage::kLeasesKey);
   if (uses_unnamed_keys(body)) check(KeyBounds::between({}, {}));
@@ -576,7 +577,7 @@ void Engine::end_waiting(const Refusal& why) {
 // ---- Status and backups -------------------------------------------------------------------------
 
 void Engine::State::update_summary() {
-  summary.update(replica, table, reclaimer);
+  summary.update(replica, table, *rules);
   was_over_quota = checkpointer.over_quota();
 }
 
@@ -584,7 +585,7 @@ std::uint64_t Engine::keys() const {
   State& s = *state_;
   if (!busy()) {
     s.update_summary();
-    s.summary.deleted_keys = s.reclaimer.deleted_keys();
+    s.summary.deleted_keys = s.rules->deleted_keys(true).value_or(KeyCount());
   }
   return s.summary.keys();
 }
@@ -700,8 +701,9 @@ std::expected<std::unique_ptr<TableSnapshot>, Refusal> Engine::snapshot() {
 std::vector<Engine::PeerProgress> Engine::peer_progress() const {
   const State& s = *state_;
   std::vector<PeerProgress> peers;
-  const bool is_whole = s.jobs.running() ? s.replica.marks().awaited().empty()
-                                         : !s.marks.awaits_contents(KeyBounds::between({}, {}));
+  const bool is_whole = s.jobs.running()
+                            ? s.replica.marks().awaited().empty()
+                            : !s.rules->awaits_contents(KeyBounds::between({}, {}), false);
   for (const MemberId id : s.members.peers()) {
     // An unreachable member may have finished joining, unless this node has never seen it.
     if (!s.members.counts(id) && !s.membership.silent_ticks(id)) continue;

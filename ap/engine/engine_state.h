@@ -6,6 +6,7 @@
 #pragma once
 
 #include <cstdint>
+#include <memory>
 #include <optional>
 #include <string>
 #include <utility>
@@ -18,15 +19,12 @@
 #include "ap/engine/engine.h"
 #include "ap/engine/episodes.h"
 #include "ap/engine/expiry_horizon.h"
-#include "ap/engine/expiry_standby.h"
 #include "ap/engine/fates.h"
 #include "ap/engine/heartbeat_trigger.h"
 #include "ap/engine/held_requests.h"
 #include "ap/engine/importer.h"
 #include "ap/engine/job_queue.h"
-#include "ap/engine/key_reclaimer.h"
 #include "ap/engine/level_gate.h"
-#include "ap/engine/marker_sweeper.h"
 #include "ap/engine/names.h"
 #include "ap/engine/prefix_set.h"
 #include "ap/engine/requests.h"
@@ -39,7 +37,6 @@
 #include "ap/replica/recent_changes.h"
 #include "ap/replica/replica.h"
 #include "ap/replica/row_view.h"
-#include "datatypes/rank_index.h"
 #include "engine/watches.h"
 
 namespace capstan::ap {
@@ -133,14 +130,11 @@ struct Engine::State {
   JobQueue jobs{config, table};
   Members members{config, replica, table};  // who belongs to the cluster
   Membership membership;                    // which members are reachable
-  MarkResolver marks{replica, table};
-  Reclaimer reclaimer{replica, table, marks};
-  KeyReclaimer key_reclaimer{replica, table};
-  MarkerSweeper markers{replica};
+  std::unique_ptr<DataRules> rules;         // from the recovery on
   ExpiryHorizon horizon;
   Requests requests{replica,
                     table,
-                    reclaimer,
+                    rules,
                     config.request_limits,
                     {config.interpret_script, config.rules, [this](const RequestBody& command) {
                        return access.denied(running->caller, command, clock.now());
@@ -162,11 +156,10 @@ struct Engine::State {
   RequestIds request_ids;
   Beats beats;
   HeartbeatTrigger heartbeat{beats};
-  ClockGuard clock{config, replica, table};
+  ClockGuard clock{config, replica, [this] { rules->clock_verified(); }};
   WalWriter wal{disk};
   LevelGate levels{config, clock.now(), replica, quorums};
   Checkpointer checkpointer{config, clock.now(), table, base, disk, jobs};
-  RankIndexBuilder rank_indexes{table, Space::kCell, is_tombstone};
   PrefixSet fenced;  // keys that are switching to CP mode; clients cannot write them
   PrefixSet parted;  // keys that belong to other keyspaces; clients cannot watch them here
 
@@ -181,11 +174,10 @@ struct Engine::State {
   std::vector<Member> present;     // as of members_version
   std::uint64_t members_version = 0;
   std::uint64_t bad_messages = 0;
-  std::vector<KeyEvent> told;  // durable since the last turn
-  std::uint64_t asked = 0;     // the tick at which all peers were last asked for a heartbeat
-  Micros pushed_at = 0;        // when this node last pushed its writes
-  ExpiryStandby standby;
-  std::optional<Micros> next_sweep;  // set while the reclaimer has a backlog
+  std::vector<KeyEvent> told;        // durable since the last turn
+  std::uint64_t asked = 0;           // the tick at which all peers were last asked for a heartbeat
+  Micros pushed_at = 0;              // when this node last pushed its writes
+  std::optional<Micros> next_sweep;  // set while the sweep has a backlog
 
   std::move_only_function<void()> stop_done;
   bool handed_over = false;

@@ -16,7 +16,7 @@ struct Executed {
   bool wrote = false;
   Dot last;                          // of the last write, where there was one
   std::vector<Want> wants;           // that its client could not have
-  std::vector<std::string> deleted;  // keys whose rows ap/engine/reclaimer.h must remove
+  std::vector<std::string> deleted;  // keys whose rows ap/legacy/reclaimer.h must remove
 };
 
 }  // namespace capstan::ap

@@ -67,7 +67,8 @@ bool FatesSearch::read_cells(const Replica& replica, const Table& table) {
     }
     each_fate(key, [&](const Dot& dot, WriteFate fate) {
       ++count;
-      note(dot, fate);
+      const bool has_lost_element = key.cells().has_elements() && replica.books().log().lists(dot);
+      note(dot, has_lost_element && fate == WriteFate::kSurvived ? WriteFate::kLost : fate);
     });
     return true;
   });

@@ -1,5 +1,5 @@
 // Holds the requests that wait for a job (ap/engine/job_queue.h), for a sweep of their key
-// (ap/engine/reclaimer.h), for staged rows (ap/replica/sync_stage.h) or for other replicas
+// (ap/legacy/reclaimer.h), for staged rows (ap/replica/sync_stage.h) or for other replicas
 // (ap/engine/level_gate.h), and the later requests of their connections.
 // The requests of one connection leave in the order of arrival.
 #pragma once

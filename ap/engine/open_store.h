@@ -1,24 +1,29 @@
-// The ClientStore that suits a replica, without an allocation.
+// The ClientStore that suits a replica. Keys need no allocation.
 #pragma once
 
+#include <memory>
 #include <optional>
 
+#include "ap/engine/data_rules.h"
 #include "ap/engine/key_data.h"
-#include "ap/engine/replica_data.h"
 
 namespace capstan::ap {
 
 class OpenStore {
  public:
-  OpenStore(Replica& replica, const Table& table, Executed& done) : rows_(replica, table, done) {
-    if (replica.stores_keys()) keys_.emplace(replica, table, done);
+  OpenStore(Replica& replica, const Table& table, Executed& done) {
+    if (replica.stores_keys()) {
+      keys_.emplace(replica, table, done);
+    } else {
+      rows_ = legacy::open_rows(replica, table, done);
+    }
   }
 
-  ClientStore& operator*() { return keys_ ? static_cast<ClientStore&>(*keys_) : rows_; }
+  ClientStore& operator*() { return keys_ ? *keys_ : *rows_; }
   ClientStore* operator->() { return &**this; }
 
  private:
-  ReplicaData rows_;
+  std::unique_ptr<ClientStore> rows_;
   std::optional<KeyData> keys_;
 };
 

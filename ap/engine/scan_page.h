@@ -7,13 +7,12 @@
 
 #include <optional>
 
-#include "ap/replica/replica.h"
+#include "ap/engine/data_rules.h"
 #include "core/api/key_range.h"
 
 namespace capstan::ap {
 
 // Returns nullopt for any other request, or if a limited search does not find the end of the page.
-std::optional<KeyBounds> scan_page_bounds(Replica& replica, const Table& table,
-                                          const RequestBody& body);
+std::optional<KeyBounds> scan_page_bounds(DataRules& rules, const RequestBody& body);
 
 }  // namespace capstan::ap

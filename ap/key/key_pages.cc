@@ -16,6 +16,7 @@
 #include <utility>
 
 #include "ap/key/mutants.h"
+#include "ap/key/page_links.h"
 #include "ap/wire/field_buffer.h"
 #include "core/util/check.h"
 #include "core/util/hash.h"
@@ -73,6 +74,15 @@ void each_cell_of_page(ByteView row, const KeyCells::Visitor& visit) {
   const Page page(row);
   if (page.header().number() > 0) return;
   for (std::size_t at = 0; at < page.size() && visit(page.name(at), page.entry(at).cell());) ++at;
+}
+
+std::int64_t page_balance(ByteView name, ByteView row) {
+  const bool is_root = name.starts_with(kHeadPrefix);
+  if (!is_root && !name.starts_with(kPagePrefix)) return 0;
+  const Page page(row);
+  KeyReader header = page.header();
+  for (int before_height = is_root ? 3 : 0; before_height > 0; --before_height) header.number();
+  return static_cast<std::int64_t>(header.number() > 0 ? page.size() : 0) - (is_root ? 0 : 1);
 }
 
 KeyPages::KeyPages(KeyRows& rows, Place place) : rows_(rows), place_(std::move(place)) {}

@@ -19,7 +19,7 @@ namespace capstan::ap {
 //   'k', key                   the head row (ap/key/stored_key.cc)
 //   'p', escaped key, page     any other page of the key
 //   's'                        the totals of ap/replica/key_store.h
-//   'c', 'o'                   see ap/replica/conversion.cc
+//   'c', 'o'                   see ap/legacy/row_conversion.cc
 inline constexpr Space kKeySpace = Space::kNow;  // no other row of an AP store is in it
 inline constexpr ByteView kHeadPrefix = "k", kHeadsEnd = "l", kPagePrefix = "p";
 

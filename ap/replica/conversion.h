@@ -1,10 +1,10 @@
 // Converts the rows of cluster versions 1 to 4 into keys while the replica serves clients. Each
-// replica converts its own store, so a partition delays nothing.
+// replica converts its own store, so a partition delays nothing. ap/legacy implements this header.
 //
 //     rows ── begin(), logged ──► converting ── step() ... ──► keys
 //
 // After begin() no row changes, and the replica exchanges only keys. A read builds an unconverted
-// key from its rows (ap/replica/legacy_key.h). The first change of the key, or else step(), stores
+// key from its rows (ap/legacy/legacy_key.h). The first change of the key, or else step(), stores
 // that result and erases the rows. This is not logged, because it gives the same result after a
 // crash. A large key moves in several steps, and its head comes first.
 //
@@ -16,9 +16,12 @@
 // is_running(), no member collects garbage and no digests are compared.
 #pragma once
 
-#include <cstddef>
-#include <set>
+#include <cstdint>
+#include <functional>
+#include <memory>
+#include <optional>
 #include <string>
+#include <utility>
 
 #include "ap/replica/key_editor.h"
 #include "core/api/key_range.h"
@@ -27,6 +30,11 @@ namespace capstan::ap::legacy {
 
 // Whether some keys of a table that stores keys may still be rows.
 bool has_unconverted_rows(const Table& table);
+// The key that takes a row. Requires that the row is not about users.
+std::string key_for_row(ByteView row);
+// As each_stored_key(), for such a table.
+void each_key_or_rows(const Table& table, ByteView from, ByteView to,
+                      const std::function<bool(const StoredKey&)>& visit);
 // Completes a key for reading. It must not be saved afterwards.
 void add_unconverted_rows(const Table& table, StoredKey& key);
 // Makes a table of rows read as keys. `known` has its writes.
@@ -35,52 +43,25 @@ void read_as_keys(Table& table, const VersionVector& known);
 std::pair<std::string, KeyState> salvaged_key(const std::string& row, const Cell& cell,
                                               const std::optional<Cell>& expiry);
 
-class Conversion final : private KeyStore::Unconverted {
+class Conversion {
  public:
-  Conversion(Table& table, CausalState& causal, CellStore& cells, KeyStore& keys,
-             LocalWriter& writer, KeyEditor& editor)
-      : table_(table),
-        causal_(causal),
-        cells_(cells),
-        keys_(keys),
-        writer_(writer),
-        editor_(editor) {}
+  virtual ~Conversion() = default;
 
   // Call this between CellStore::restore() and KeyStore::restore().
-  void load();
+  virtual void load() = 0;
   // No sync or batch may be open.
-  void begin();
+  virtual void begin() = 0;
 
-  bool is_running() const { return keys_.has_rows() || has_unpublished_; }
+  virtual bool is_running() const = 0;
+  // Since this start.
+  virtual std::uint64_t converted_rows() const = 0;
   // Converts and publishes some keys. Returns whether any remain.
-  bool step(bool may_write);
+  virtual bool step(bool may_write) = 0;
   // False: a request must wait for the steps of a large key, which go first.
-  bool is_ready(const KeyBounds& bounds);
-
- private:
-  void convert(ByteView key) override { move_rows(std::string(key), SIZE_MAX); }
-  void merged(const StoredKey& key, const KeyArrival& arrival) override;
-
-  void index_by_key();
-  // Returns the number of rows, which is `limit` unless the key is complete.
-  std::size_t move_rows(const std::string& key, std::size_t limit);
-  void convert_some();
-  void publish_later(ByteView key, ByteView granted = {});
-  void keep_grant(const std::string& lease, const std::string& granted);
-  void publish_some();
-  bool has_published(const KeyHead& head) const;
-
-  Table& table_;
-  CausalState& causal_;
-  CellStore& cells_;
-  KeyStore& keys_;
-  LocalWriter& writer_;
-  KeyEditor& editor_;
-
-  VersionVector known_;  // at begin()
-  std::string next_row_;
-  std::set<std::string> wanted_;  // large keys
-  bool has_unpublished_ = false;
+  virtual bool is_ready(const KeyBounds& bounds) = 0;
 };
+
+std::unique_ptr<Conversion> make_conversion(Table& table, CausalState& causal, CellStore& cells,
+                                            KeyStore& keys, LocalWriter& writer, KeyEditor& editor);
 
 }  // namespace capstan::ap::legacy

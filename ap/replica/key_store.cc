@@ -7,7 +7,6 @@
 
 #include "ap/key/row_place.h"
 #include "ap/replica/conversion.h"
-#include "ap/replica/legacy_key.h"
 #include "core/util/check.h"
 #include "core/util/concat.h"
 #include "core/util/sliced_task.h"
@@ -17,6 +16,8 @@ namespace {
 
 constexpr ByteView kKeyTotalsRow = "s";
 
+}  // namespace
+
 void scan_heads(const Table& table, ByteView from, ByteView to, const Visitor& visit) {
   table.scan(
       kKeySpace, concat(kHeadPrefix, from),
@@ -24,29 +25,9 @@ void scan_heads(const Table& table, ByteView from, ByteView to, const Visitor& v
       [&](ByteView row, ByteView bytes) { return visit(row.substr(kHeadPrefix.size()), bytes); });
 }
 
-void each_key_or_rows(const Table& table, ByteView from, ByteView to,
-                      const std::function<bool(const StoredKey&)>& visit) {
-  std::optional<std::string> head;
-  const auto find_head = [&](ByteView first) {
-    head.reset();
-    scan_heads(table, first, to, [&](ByteView name, ByteView) { return !(head = name); });
-  };
-  find_head(from);
-  for (legacy::RowKeyNames rows(table, from, to); head || rows.peek() != nullptr;) {
-    const bool is_head = head && (rows.peek() == nullptr || *head <= *rows.peek());
-    const std::string name = is_head ? *head : *rows.peek();
-    const std::unique_ptr<const StoredKey> key = read_stored_key(KeyRows(table), name);
-    if (!key->is_empty() && !visit(*key)) return;
-    if (rows.peek() != nullptr && *rows.peek() == name) rows.pop();
-    if (is_head) find_head(name + '\0');
-  }
-}
-
-}  // namespace
-
 void each_stored_key(const Table& table, ByteView from, ByteView to,
                      const std::function<bool(const StoredKey&)>& visit) {
-  if (legacy::has_unconverted_rows(table)) return each_key_or_rows(table, from, to, visit);
+  if (legacy::has_unconverted_rows(table)) return legacy::each_key_or_rows(table, from, to, visit);
   scan_heads(table, from, to, [&](ByteView name, ByteView row) {
     return visit(StoredKey(KeyRows(table), name, row));
   });

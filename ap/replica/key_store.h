@@ -27,6 +27,9 @@ namespace capstan::ap {
 void each_stored_key(const Table& table, ByteView from, ByteView to,
                      const std::function<bool(const StoredKey&)>& visit);
 
+// The same for the head rows, by the names of their keys.
+void scan_heads(const Table& table, ByteView from, ByteView to, const Visitor& visit);
+
 // A key of a table that no KeyStore has open, for reading.
 std::unique_ptr<const StoredKey> read_stored_key(KeyRows rows, ByteView key);
 

@@ -8,7 +8,8 @@
 namespace capstan::ap {
 namespace {
 
-constexpr std::size_t kCellsPerKey = 4;  // the cost of opening and saving it
+constexpr std::size_t kCellsPerKey = 4;       // the cost of opening and saving it
+constexpr std::uint64_t kBytesPerCell = 256;  // reading them takes as long as visiting a cell
 // A member that is not the first writes only if that one has not done so by a timed visit.
 constexpr std::int64_t kStandbyMs = 5000;
 
@@ -56,22 +57,25 @@ bool KeySweeper::collect(const Permissions& may) {
   std::ranges::stable_partition(visits, [&](const auto& one) { return one.row == progress_.row; });
   std::size_t left = kCellsPerCall;
   for (const KeySchedule::Visit& one : visits) {
-    if (left == 0 || !visit(one, may, left)) break;
+    const std::uint64_t before = keys_.table().work();
+    const bool is_complete = left > 0 && visit(one, may, left);
+    const std::uint64_t cost = kCellsPerKey + (keys_.table().work() - before) / kBytesPerCell;
+    left = is_complete ? left - std::min<std::uint64_t>(left, cost) : 0;
+    if (left == 0) break;
     writer_.close_batch_if_large();
   }
   stability_.raise_forgotten(keys_.take_collected());
   return left == 0 || has_more_stable || visits.size() == kVisitsMax;
 }
 
-bool KeySweeper::visit(const KeySchedule::Visit& visit, const Permissions& may, std::size_t& left) {
+bool KeySweeper::visit(const KeySchedule::Visit& visit, const Permissions& may, std::size_t cells) {
   if (progress_.row != visit.row) progress_ = {visit.row};
   KeyEdit edit(keys_, visit.key, {KeyEdit::Source::kUpkeep});
   StoredKey& key = edit.key();
   KeyNotes& notes = key.notes();
   ReplicatedKey::Sweep& sweep = progress_.sweep;
   const bool is_small = key.cells().is_one_page();
-  sweep.cells_per_step = is_small ? SIZE_MAX : left;
-  left -= is_small ? std::min(left, kCellsPerKey) : left;
+  sweep.cells_per_step = is_small ? SIZE_MAX : cells;
   if (key.is_empty()) {
     keys_.schedule().finish(visit);
     return true;
@@ -87,7 +91,7 @@ bool KeySweeper::visit(const KeySchedule::Visit& visit, const Permissions& may, 
     progress_.has_freed = !sweep.next;
     if (progress_.has_freed)
       notes.has_hidden_values = progress_.hidden != key.head().hidden_prefix();
-    if (!is_small) {
+    if (sweep.next) {
       edit.commit();
       return false;
     }

@@ -57,7 +57,7 @@ class KeySweeper {
   };
 
   // Returns false if the visit needs another call.
-  bool visit(const KeySchedule::Visit& visit, const Permissions& may, std::size_t& left);
+  bool visit(const KeySchedule::Visit& visit, const Permissions& may, std::size_t cells);
   void schedule_next(StoredKey& key, const Permissions& may, bool needs_write);
 
   const CausalState& causal_;

@@ -1,5 +1,5 @@
-// When a key ends by itself, as an AP node writes it into that key's row (datatypes/expiry.h): beside
-// what others write there at the same time, of which the longest life wins.
+// When a key ends by itself, as an AP node writes it into that key's row (datatypes/expiry.h):
+// beside what others write there at the same time, of which the longest life wins.
 //
 // A moment is given to a certain content. Who writes a key anew without having seen the moment has
 // not given it to what was written, and that stays.
@@ -19,7 +19,7 @@ namespace capstan::ap {
 std::string encode_moment(const Moment& moment);
 Moment decode_moment(ByteView bytes);
 // A suspended TTL can carry the string that its key holds if the deadline has passed
-// (ap/engine/deferred_expiry.h). That needs cluster version 4.
+// (ap/legacy/deferred_expiry.h). That needs cluster version 4.
 std::string encode_moment(Moment suspension, ByteView string_after_expiry);
 std::optional<std::string> decode_string_after_expiry(ByteView bytes);
 

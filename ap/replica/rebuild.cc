@@ -7,7 +7,6 @@
 
 #include "ap/replica/conversion.h"
 #include "ap/replica/late_write.h"
-#include "ap/replica/legacy_key.h"
 #include "ap/replica/log_record.h"
 #include "ap/replica/moment.h"
 #include "ap/replica/salvaged_keys.h"
@@ -23,7 +22,7 @@ namespace {
 
 constexpr std::size_t kRowsPerTick = 1024;
 
-// The deadline of a TTL that an unverified clock has suspended (ap/engine/deferred_expiry.h).
+// The deadline of a TTL that an unverified clock has suspended (ap/legacy/deferred_expiry.h).
 std::optional<std::int64_t> suspended_deadline(const Sibling& time) {
   const Moment moment = time.value ? decode_moment(*time.value) : Moment();
   return moment.ms > kNever ? std::optional(moment.lease) : std::nullopt;

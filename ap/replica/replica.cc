@@ -55,7 +55,7 @@ void Replica::use_keys() {
   if (!journal_.replaying()) stage_.drop();
   buffer_.drop_if([](MemberId, const Actor&) { return true; });
   sealer_.turn_off();
-  conversion_.begin();
+  conversion_->begin();
 }
 
 // The rules for rows decide the suspended TTLs and correct the provisional writes first.
@@ -70,7 +70,7 @@ bool Replica::convert(bool may_write) {
   }
   if (!is_converting()) return false;
   const bool had_rows = keys_.has_rows();
-  const bool has_more = conversion_.step(may_write && !is_publishing());
+  const bool has_more = conversion_->step(may_write && !is_publishing());
   if (had_rows && !keys_.has_rows()) {
     journal_.report({false, "conversion_complete", "the AP data is converted"});
   }
@@ -128,7 +128,7 @@ void Replica::recover(const Recovered& recovered) {
   causal_.restore(state);
   causal_.retired().load(table_);
   cells_.restore(state);
-  conversion_.load();
+  conversion_->load();
   keys_.restore(state);
   exposed_.restore(state);
   stability_.raise_horizon(state.trimmed, state.forgotten);

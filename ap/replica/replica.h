@@ -35,6 +35,7 @@
 #include <cstdint>
 #include <functional>
 #include <map>
+#include <memory>
 #include <optional>
 #include <set>
 #include <string>
@@ -130,8 +131,9 @@ class Replica {
   bool stores_keys() const { return keys_.is_active(); }
   // See ap/replica/conversion.h. convert() returns whether more work is due.
   bool convert(bool may_write);
-  bool is_converting() const { return conversion_.is_running(); }
-  bool is_converted(const KeyBounds& bounds) { return conversion_.is_ready(bounds); }
+  bool is_converting() const { return conversion_->is_running(); }
+  std::uint64_t converted_rows() const { return conversion_->converted_rows(); }
+  bool is_converted(const KeyBounds& bounds) { return conversion_->is_ready(bounds); }
   // Call this before begin_with().
   void begin_as_keys() { keys_.activate(); }
   KeyStore& key_store() { return keys_; }
@@ -356,7 +358,8 @@ class Replica {
   Pusher pusher_{options_, journal_, exposed_, zones_};
   LocalWriter writer_{options_, journal_, peers_, causal_, cells_, provisional_, exposed_, pusher_};
   KeyEditor editor_{options_, journal_, causal_, cells_, keys_, writer_};
-  legacy::Conversion conversion_{table_, causal_, cells_, keys_, writer_, editor_};
+  const std::unique_ptr<legacy::Conversion> conversion_ =
+      legacy::make_conversion(table_, causal_, cells_, keys_, writer_, editor_);
   KeySweeper sweeper_{causal_, keys_, stability_, writer_, editor_};
   StaleKeys stale_keys_{journal_, cells_, keys_, exposed_, stability_, editor_};
   KeyMerger merger_{journal_, causal_, cells_, keys_, stability_, writer_, editor_, stale_keys_};

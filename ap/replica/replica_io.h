@@ -57,7 +57,7 @@ struct ReplicaOptions {
   std::size_t deleted_keys_max = kCollectedDeletesMax;  // that a full sync lists
   std::uint64_t seed = 0;
   // From cluster version 5, the data of clients is stored as keys (ap/replica/key_store.h), and not
-  // as rows. All members must agree on it. Only tests set it.
+  // as rows. Every node sets it. Tests of the rules for rows do not.
   bool stores_keys = false;
   KeyObserver* key_observer = nullptr;
   // Decides which formats the replica may write.

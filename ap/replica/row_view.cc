@@ -29,6 +29,19 @@ bool is_deleted(const KeyHead& head, const Dot& write) {
   return head.is_cleared(write) && write.sequence > head.writer(write.actor).expired;
 }
 
+// With the TTLs that the expiries have ended.
+VersionVector expired_writes(const KeyHead& head) {
+  VersionVector all;
+  for (const KeyHead::Writer& one : head.writers()) all.raise(one.actor, one.expired);
+  for (const KeyTtl& ttl : head.ttls()) all.join(ttl.expires);
+  return all;
+}
+
+// Whether the key has an expiry that has yet to become a delete.
+bool is_expiring(const KeyHead& head) {
+  return head.has_expiry() && !head.cleared().covers(expired_writes(head));
+}
+
 Cell ttl_row_of(const StoredKey& key) {
   Cell row;
   const KeyRegister& own = key.cells().get(kOwnCell).reg;
@@ -80,13 +93,14 @@ std::string first_key_for(ByteView name) {
 }  // namespace
 
 std::optional<Cell> row_of(const StoredKey& key, ByteView element, const KeyCell& cell) {
-  if (cell.empty()) return std::nullopt;
-  if (key.name().starts_with(marker_keys())) return marker_row_of(cell);
   const KeyHead& head = key.head();
+  const bool names_expiry = element == kOwnCell && !is_element(key.name()) && is_expiring(head);
+  if (cell.empty() && !names_expiry) return std::nullopt;
+  if (key.name().starts_with(marker_keys())) return marker_row_of(cell);
   const DotSpans visible = head.visible();
   const Hiders hiders(head);
   Cell row;
-  ExpiryMark mark;
+  ExpiryMark mark{.unanswered = names_expiry && cell.empty()};
   row.tag = cell.reg.tag;
   row.deletes = row.has_register() && !cell.reg.is_shown(visible);
   if (cell.reg.is_shown(visible)) {
@@ -113,6 +127,7 @@ std::optional<Cell> row_of(const StoredKey& key, ByteView element, const KeyCell
   if (is_reset && hiders.deleted && !row.counter.live())
     std::ignore = row.counter.leave_mark(hiders.deleted);
   if (mark.expires()) {
+    mark.seen = ExpiryContext::exact(expired_writes(head));
     row.siblings.take({hiders.last, encode_mark(mark)});
     apply_marks(row, nullptr);
   }

@@ -4,7 +4,9 @@
 //
 //   a visible write    is a register, or the live part of a counter
 //   a deleted write    is a tombstone or a reset, under the dot of the key's last delete
-//   an expired write   has a mark (ap/replica/expiry_mark.h), unless its expiry has become a delete
+//   an expired write   has a mark (ap/replica/expiry_mark.h), unless its expiry has become a
+//   delete.
+//                      The key's own row has one too.
 //   a TTL or a marker  is a sibling of an expiry row (ap/replica/moment.h)
 //
 // Cost  a scan opens each key in its range once for each kind of row.
@@ -18,7 +20,7 @@
 
 namespace capstan::ap {
 
-// nullopt: the cell is empty.
+// nullopt: there is no such row.
 std::optional<Cell> row_of(const StoredKey& key, ByteView element, const KeyCell& cell);
 
 class RowView {

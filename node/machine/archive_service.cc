@@ -91,7 +91,7 @@ void ArchiveService::import(const ImportRequest& request, Answer answer) {
   ap::put_vector(result.held, writes_known_to_log(log_.keyspaces(), store));
   result.replicated = result.held;
   if (!losses) return answer(succeeded(std::move(result)));
-  log_.submit(internal_request(archive_step(store, *losses)),
+  log_.submit(internal_request(archive_step(store, *losses, config_.cluster_version())),
               [result = std::move(result), answer = std::move(answer)](Reply&& reply) mutable {
                 if (reply.outcome == Outcome::kOk) reply.body = std::move(result);
                 answer(std::move(reply));
@@ -110,7 +110,8 @@ void ArchiveService::advance(Micros monotonic) {
   if (unlisted_.empty()) return;
   const auto [path, store] = std::move(unlisted_.back());
   unlisted_.pop_back();
-  current_ = std::make_shared<SetAside>(SetAside{path, ConflictArchiver(log_, store)});
+  current_ = std::make_shared<SetAside>(
+      SetAside{path, ConflictArchiver(log_, store, config_.cluster_version())});
   stores_.read_set_aside(
       path, writes_known_to_log(log_.keyspaces(), store),
       [job = current_](Result<std::vector<ap::Loss>> losses) {

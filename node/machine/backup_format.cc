@@ -17,7 +17,7 @@
 #include <algorithm>
 #include <utility>
 
-#include "ap/key/stored_key.h"
+#include "ap/replica/scrub.h"
 #include "core/util/fields.h"
 #include "core/util/hash.h"
 #include "cp/state/state_machine.h"
@@ -140,13 +140,7 @@ Status BackupEncoder::append_rows(std::string& out, std::size_t bytes) {
       return false;
     }
     if (space == Space::kMeta && key == ap::kStateName) ap_state_ = ap::decode_state(value);
-    if (space == Space::kCell && !ap::is_tombstone(value)) {
-      ap_digests_[ap::bucket_of(key)].add(ap::hash_of(key, ap::decode_cell(value)));
-    }
-    if (ap_state_ && space == ap::kKeySpace && key.starts_with(ap::kHeadPrefix)) {
-      const ByteView name = key.substr(ap::kHeadPrefix.size());
-      ap_digests_[ap::bucket_of(name)].add(ap::digest_of_row(key, value));
-    }
+    if (ap_state_) ap::add_to_digests(ap_digests_, space, key, value);
     put_u8(out, kBackupRow);
     put_u8(out, space_);
     put_bytes(out, key);

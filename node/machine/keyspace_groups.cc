@@ -294,7 +294,7 @@ bool KeyspaceGroups::archive_conflicts(Over& over) {
         .has_late_writes = has_late_writes(over) && !mutants::late_writes_unlisted,
         .has_markers = engine->expires(),
         .now = Hlc::at(table_.now().wall)});
-    over.archiver.emplace(log_, over.epoch);
+    over.archiver.emplace(log_, over.epoch, config_.cluster_version());
   }
   if (over.archiver->is_done() && !over.reader->is_done()) {
     std::vector<ap::Loss> losses = over.reader->next(engine->rows());
@@ -463,9 +463,9 @@ void KeyspaceGroups::settle_orphans() {
     const auto over = std::ranges::find(over_, rule.proof.from, &Over::epoch);
     const bool tells = over != over_.end() && over->owes_log && !over->opens && has_answered(*over);
     if (tells && over->group.engine != nullptr && over->group.engine->busy()) continue;
-    if (tells && orphans->second.tell(rule, over->group.engine,
-                                      earliest_wall(config_.clocks, table_.now()),
-                                      config_.cluster_version(), over->report)) {
+    if (tells &&
+        orphans->second.tell(rule, over->group.engine, earliest_wall(config_.clocks, table_.now()),
+                             config_.cluster_version(), over->report)) {
       ++orphan_slices_;
       if (config_.wants_turn) config_.wants_turn(kRests);
     }

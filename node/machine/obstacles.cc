@@ -3,7 +3,7 @@
 #include <algorithm>
 #include <string>
 
-#include "ap/engine/replica_data.h"
+#include "ap/engine/client_store.h"
 #include "datatypes/data_bounded.h"
 #include "datatypes/expiry.h"
 
@@ -23,7 +23,7 @@ std::string_view why_not_in_log(const ap::Engine::Row& row, const KeyspaceRule& 
   }
   // Taken by who is left out, and once more in the log, it would fall below 0.
   const auto has_part = [&](MemberId member) {
-    return data::is_part(row.name, ap::ReplicaData::member_name(member));
+    return data::is_part(row.name, ap::ClientStore::member_name(member));
   };
   const bool parted = row.value != "0" && std::ranges::any_of(rule.without, has_part);
   return parted ? "an excluded member holds rights to this bounded counter and may have spent them"

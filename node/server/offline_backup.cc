@@ -11,6 +11,7 @@
 #include <vector>
 
 #include "ap/replica/replica.h"
+#include "ap/replica/row_view.h"
 #include "ap/wire/group.h"
 #include "cp/engine/records.h"
 #include "cp/state/state_machine.h"
@@ -217,9 +218,10 @@ Status OfflineBackup::add_orphans(cp::StateMachine& machine, const KeyspaceRule&
   const auto now = std::chrono::system_clock::now().time_since_epoch();
   OrphanReport report(identity_.member, now / std::chrono::microseconds(1),
                       identity_.cluster_version);
+  ap::RowView rows(table);
   for (bool last = false; !last;) {
-    const KeyspaceStep step =
-        report.next(machine.keyspaces(), rule, table, replica.vector(), replica.actor().node);
+    const KeyspaceStep step = report.next(machine.keyspaces(), rule, rows.table(), replica.vector(),
+                                          replica.actor().node);
     last = step.last;
     if (const auto no = machine.apply(cp::encode_command({}, "", step), term).refusal) {
       return fail(ErrorCode::kMismatch,
@@ -239,7 +241,7 @@ Status OfflineBackup::add_ap_store(const KeyspaceRule& rule) {
   // An initial snapshot is valid only once its state row has been written.
   bool unfinished = false;
   if (!table.get(Space::kMeta, ap::kStateName)) {
-    table.scan(Space::kCell, {}, {}, [&unfinished](ByteView, ByteView) {
+    ap::RowView(table).table().scan(Space::kCell, {}, {}, [&unfinished](ByteView, ByteView) {
       unfinished = true;
       return false;
     });

@@ -84,22 +84,25 @@ TEST_CASE("heal-report: the writes of a cut add up, whatever became of them") {
   for (const std::size_t node : {0u, 0u, 1u, 2u}) cluster.redis_cli(node, "incr visits");
   cluster.redis_cli(0, "sadd tags a");
   cluster.redis_cli(2, "sadd tags b");
-  cluster.redis_cli(2, "set passing-by v px 100");  // the key, and when it ends
+  cluster.redis_cli(2, "set passing-by v ex 900");  // one write, with its TTL
   REQUIRE(cluster.run({"lab", "heal"}).exit == 0);
+  // An expiry during the partition would be one more of its writes.
+  CHECK(!until({"survived          2\n", "lost              1"}).out.contains("unaccounted"));
+  cluster.wait_confirmed();
+  cluster.redis_cli(2, "pexpire passing-by 100");
 
-  // Two lives of the key's own: it is taken away once all copies have met.
-  const RunResult report = until({"survived          1\n", "expired           2"});
+  const RunResult report = until({"survived          1\n", "expired           1"});
   INFO(report.out, report.err);
   CHECK(report.exit == 0);
   CHECK(report.out.contains(
-      "writes             11  accepted during the partition: n1 4, n2 3, n3 4\n"));
+      "writes             10  accepted during the partition: n1 4, n2 3, n3 3\n"));
   CHECK(report.out.contains("  superseded        1  overwritten by causally later writes\n"));
   CHECK(report.out.contains(
       "  merged            6  CRDT updates, all included in the merged values\n"));
   CHECK(report.out.contains("  lost              1  "));
   CHECK(!report.out.contains("unaccounted"));
-  CHECK(cluster.run({"heal-report", "--plain"}).out.starts_with("writes\t11\nsurvived\t1\n"));
-  CHECK(cluster.run({"heal-report", "--json"}).out.contains(R"("merged":6,"lost":1,"expired":2)"));
+  CHECK(cluster.run({"heal-report", "--plain"}).out.starts_with("writes\t10\nsurvived\t1\n"));
+  CHECK(cluster.run({"heal-report", "--json"}).out.contains(R"("merged":6,"lost":1,"expired":1)"));
   CHECK(cluster.run({"heal-report", "99"}).exit == 3);
 
   cluster.kill(0);

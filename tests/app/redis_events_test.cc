@@ -68,7 +68,7 @@ TEST_CASE("redis: what a cut kept back is told when it comes") {
   says += told("own", "set");
   CHECK(listener.wait_for(says) == says);
   REQUIRE(cluster.run({"lab", "heal"}).exit == 0);
-  says += told("s", "sadd") + told("n", "incrby");
+  says += told("n", "incrby") + told("s", "sadd");  // in the order of their buckets
   CHECK(listener.wait_for(says) == says);
 }
 

@@ -60,6 +60,24 @@ def the_list_survives_and_is_in_a_backup(cluster, placement, change, count):
         assert [one[:2] for one in listed(node)] == [one[:2] for one in before]
 
 
+@cluster_case(on=AP_IN_CP)
+def a_command_lists_each_element_that_it_has_lost(cluster):
+    n1, n2, n3 = cluster.nodes
+    cluster.partition(n3)
+    for node, values in (n3, "xyz"), (n1, "123"):
+        node.redis("HSET", "a/h", "f", values[0], "g", values[1], "h", values[2])
+        time.sleep(0.002)  # either write can win within one millisecond
+    cluster.heal()
+    cluster.wait_converged()
+    before = listed(n2)
+    assert_equal([value for _, value, _ in before], ["x", "y", "z"])
+    assert_equal(n2.cli("explain", "a/h").stdout.count("overwritten by"), 3)
+    switch(n1, AP_IN_CP, "cp")
+    assert_equal(listed(n2), before)
+    advice = n2.cli("restore", before[0][2], check=False).stderr
+    assert_equal(advice.count("use HSET"), 3)
+
+
 @cluster_case([AP_IN_CP, AP_IN_AP], sample=lambda placement: placement is AP_IN_CP)
 def each_period_in_ap_mode_keeps_its_ids(cluster, placement):
     n1 = cluster.nodes[0]

@@ -50,8 +50,11 @@ def has_written_runs(node, placement):
 
 
 def delete_scattered_keys(node, placement):
-    """Deletes a row from most pages, in one command and therefore in one checkpoint."""
-    changes = dict.fromkeys(range(3, KEYS, 11))
+    """Deletes a row from many pages, in one command and therefore in one checkpoint."""
+    eventually_equal(lambda: node.status(placement).get("tombstones", 0), 0)
+    node.cluster.checkpoint()
+    # An AP delete takes more memory, and all must fit in the memtable of a keyspace.
+    changes = dict.fromkeys(range(3, KEYS, 11 if placement == DEFAULT_CP else 23))
     node.redis("DEL", *(key_of(placement, number) for number in changes))
     eventually_equal(lambda: node.status(placement).get("tombstones", 0), 0)
     # A full memtable starts the checkpoint, because a defragmentation would purge the tombstones.
@@ -153,6 +156,9 @@ def cluster_version_1_keeps_the_old_format(node, mode):
     node.flags = FLAGS
     node.cluster.restart()
     eventually_equal(lambda: node.status()["cluster_version"], NEWEST_VERSION)
+    if mode == "ap":
+        wait_until(lambda: "conversion_complete" in node.log(), "the conversion")
+        node.cluster.checkpoint()
     changes = change_scattered_keys(node, placement)
     assert has_written_runs(node, placement)
     check(node, placement, changes)

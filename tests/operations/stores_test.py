@@ -154,8 +154,8 @@ def a_write_ledger_above_the_reply_limit_is_streamed(node):
     ids = {key: node.api("put", key=key, value="v")["write_id"] for key in "cadb"}
     short = node.json("/api/v1/ledger")
     assert_equal(short["survived"], [ids[key] for key in "abcd"])
-    fields = [word for field in range(1000) for word in (field, "v")]
-    node.pipeline([("HSET", "h", *fields)] * 1300)
+    pairs = [word for key in range(1000) for word in (key, "v")]
+    node.pipeline([("MSET", *pairs)] * 1300)
     text = node.http("/api/v1/books")[1]
     assert len(text) > 16 << 20, text[:1000]
 

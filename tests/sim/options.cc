@@ -38,6 +38,7 @@ constexpr Flag kOptionFlags[] = {
     {"held_retries", &Options::held_retries, 0.15, 0.15},
     {"hole", &Options::hole, 0.25, 0},
     {"isolate", &Options::isolate, 0.45, 0.45},
+    {"key_layout", &Options::key_layout, 0.8, 0.8},
     {"keyspaces", &Options::keyspaces, 0.3, 0.15},
     {"late", &Options::late, 0.5, 0.5},
     {"leases", &Options::leases, 0, 0.15},
@@ -71,8 +72,6 @@ constexpr Flag kOptionFlags[] = {
     {"zones", &Options::zones, 0.15, 0.3},
 };
 
-constexpr const char* kKeyLayout = "key_layout";  // no cluster version selects it
-
 // Draws each value from the stream of its own name.
 class OptionDraws {
  public:
@@ -101,7 +100,6 @@ void draw_flags(Options& o, const OptionDraws& draw, const Overrides& overrides)
                          ? given->second
                          : draw.chance(flag.name, cp ? flag.cp_chance : flag.ap_chance);
   }
-  o.key_layout = overrides.contains(kKeyLayout) && overrides.at(kKeyLayout);
   // These workloads need keyspaces, or meet their hardest cases there.
   if (!overrides.contains("keyspaces")) {
     if (o.levels) o.keyspaces |= draw.chance("keyspaces with levels", cp ? 0.7 : 0.3);
@@ -211,8 +209,7 @@ void draw_cp_settings(Options& o, const OptionDraws& draw) {
 Rng named_stream(std::uint64_t seed, std::string_view name) { return Rng(xxh3(name, seed)); }
 
 bool is_flag(const std::string& name) {
-  return name == kKeyLayout ||
-         std::ranges::any_of(kOptionFlags, [&](const Flag& flag) { return flag.name == name; });
+  return std::ranges::any_of(kOptionFlags, [&](const Flag& flag) { return flag.name == name; });
 }
 
 Overrides flags_of(const Options& options) {

@@ -105,7 +105,7 @@ struct Options {
   bool sequences = false;      // AP: quorum_sequences.h
   bool renewals = false;       // AP: renewals.h
   bool leases = false;         // AP: lease_renewals.h
-  bool key_layout = false;     // AP: EngineConfig::stores_keys; no seed draws it
+  bool key_layout = false;     // AP: EngineConfig::stores_keys
   int spares = 0;          // machines beyond the first members
   bool backups = false;    // CP: somebody takes them
   bool auth = false;       // CP: some keys are guarded, and who may do what changes

@@ -11,8 +11,9 @@
 namespace capstan::sim {
 namespace {
 
-std::string backup_of_new_cluster(Mode mode) {
-  test::MemoryNode source(mode);
+std::string backup_of_new_cluster(const Options& options) {
+  test::MemoryNode source(options.mode);
+  source.config.engine.stores_keys = options.key_layout;
   source.start();
   const bool serves = source.settle();
   CAPSTAN_ASSERT(serves);
@@ -34,7 +35,7 @@ std::string backup_of_new_cluster(Mode mode) {
 }  // namespace
 
 RestoreSource::RestoreSource(const Options& options, const Nodes& nodes)
-    : options_(options), backup_(backup_of_new_cluster(options.mode)) {
+    : options_(options), backup_(backup_of_new_cluster(options)) {
   for (int i = 0; i < options.nodes; ++i) {
     const SimNode& node = nodes.at(i);
     members_.push_back({.id = node.id(),

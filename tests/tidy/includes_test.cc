@@ -36,6 +36,7 @@ const std::map<std::string, Names> kMayInclude = {
     {"ap/replica", {"ap/key", "engine"}},
     {"ap/gossip", {"ap/replica"}},
     {"ap/engine", {"ap/gossip"}},
+    {"ap/legacy", {"ap/engine"}},  // no folder may include it
     {"web", {}},
     {"net/schema", {}},
     {"net/io", {"core/storage", "core/api"}},

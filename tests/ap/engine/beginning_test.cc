@@ -7,12 +7,13 @@
 #include <utility>
 #include <vector>
 
-#include "ap/engine/replica_data.h"
+#include "ap/engine/open_store.h"
 #include "core/storage/memory_base.h"
 #include "datatypes/data_expiry.h"
 #include "datatypes/element.h"
 #include "datatypes/expiry.h"
 #include "sim/fake_disk.h"
+#include "tests/support/key_layout.h"
 
 namespace capstan::ap {
 namespace {
@@ -22,7 +23,9 @@ using Rows = std::vector<std::pair<std::string, std::optional<std::string>>>;
 // Leaves it unfinished, or returns what it was.
 std::optional<std::string> begin(Base& base, const Rows& rows, bool finish = true) {
   sim::FakeDisk disk(base);
-  Beginning beginning({}, 7, base, disk);
+  EngineConfig config;
+  config.stores_keys = capstan::test::KeyLayout::is_selected();
+  Beginning beginning(config, 7, base, disk);
   disk.work();
   for (const auto& [name, value] : rows) {
     beginning.take(name, value);
@@ -86,15 +89,20 @@ TEST_CASE("beginning: a node that starts on it knows when its keys end") {
   Table table(base);
   Replica replica({}, table);
   replica.recover({});
-  CHECK(replica.moments().due(4'999).empty());
-  CHECK(replica.moments().due(7'000) == std::vector<std::string>{"a", "s"});
+  const auto due = [&](std::int64_t ms) {
+    return replica.stores_keys() ? replica.key_store().schedule().due(ms, 10)
+                                 : replica.moments().due(ms);
+  };
+  CHECK(due(4'999).empty());
+  CHECK(due(7'000) == std::vector<std::string>{"a", "s"});
   replica.begin_turn(6'000 * kMillisecond);
   Executed done;
-  ReplicaData store(replica, table, done);
-  CHECK(data::has_ended(store, "a"));
-  CHECK(data::moment_of(store, "s") == 7'000);
-  store.put("a", "2");  // anew: it was not given to this
-  CHECK(!data::has_ended(store, "a"));
+  OpenStore store(replica, table, done);
+  const auto exists = [&] { return store->has("a") && !data::has_ended(*store, "a"); };
+  CHECK(!exists());
+  CHECK(data::moment_of(*store, "s") == 7'000);
+  store->put("a", "2");  // anew: it was not given to this
+  CHECK(exists());
 }
 
 TEST_CASE("beginning: one that was not finished leaves nothing to the next") {

@@ -14,7 +14,7 @@ TEST_CASE("clock guard: without a measurement, replication waits one second afte
   MemoryBase base;
   Table table(base);
   Replica replica({}, table);
-  ClockGuard guard(config, replica, table);
+  ClockGuard guard(config, replica, [] {});
   guard.start();
   for (const Micros now : {kSecond, 2 * kSecond - 1, 2 * kSecond}) {
     guard.begin_turn({now, now}, {.members = 3});

@@ -10,19 +10,10 @@
 #include <vector>
 
 #include "tests/ap/engine/conflict_rules.h"
+#include "tests/ap/engine/ledger_status.h"
 
 namespace capstan::ap::test {
 namespace {
-
-// A write's status is the first one that any node records for it.
-WriteFate status_in_ledgers(EngineWorld& world, const Dot& dot) {
-  WriteFate status = WriteFate::kNowhere;
-  for (std::size_t node = 0; node < 3; ++node) {
-    const FatesRequest request{{{dot.actor, {dot.sequence.value - 1}, dot.sequence}}};
-    status = std::min(status, std::get<FatesResult>(world.get(node, request).body).runs.at(0).fate);
-  }
-  return status;
-}
 
 // `sides`: the node of A and the node of B. The third node is on the side of node 1.
 void check_rule(const ConflictRule& rule, bool a_earlier,

@@ -13,6 +13,7 @@
 #include "ap/wire/packed.h"
 #include "tests/ap/engine/cleanup_scenarios.h"
 #include "tests/ap/engine/key_scenarios.h"
+#include "tests/ap/engine/ledger_status.h"
 
 namespace capstan::ap::test {
 namespace {
@@ -154,6 +155,35 @@ TEST_CASE_FIXTURE(KeyLayout,
   CHECK(redis(world, 2, "hgetall s; get n") == "nil; nil");
   CHECK(redis(world, 2, "hset s seen 1; expire s 3600; incr n; hgetall s") == "1; 1; 1; seen 1");
   CHECK(expect_everywhere(world, "hgetall s; get n", "seen 1; 1") == "");
+}
+
+TEST_CASE_FIXTURE(KeyLayout, "ap keys: a write that has lost one of its fields has not survived") {
+  EngineWorld world(3);
+  world.cut({{0, 1}, {2}});
+  const Dot write = world.get(2, redis_txn("hset h kept 1 lost 2")).write_id;
+  world.run(20);
+  redis(world, 0, "hset h lost 3");
+  world.heal();
+  world.run(5 * kSecondTicks);
+  CHECK(expect_everywhere(world, "hmget h kept lost", "1 3") == "");
+  CHECK(status_in_ledgers(world, write) == WriteFate::kLost);
+}
+
+TEST_CASE_FIXTURE(KeyLayout,
+                  "ap keys: a delete that expires in the merge that it loses is listed") {
+  EngineWorld world(3);
+  redis(world, 2, "hset h f 1 g 1");
+  world.run(20);
+  world.cut({{0, 1}, {2}});
+  const Dot removal = world.get(2, redis_txn("hdel h f")).write_id;
+  redis(world, 2, "pexpire h 900");
+  world.run(20);
+  redis(world, 0, "hset h f 2");
+  world.run(kSecondTicks);
+  world.heal();
+  world.run(10 * kSecondTicks);
+  CHECK(expect_everywhere(world, "hgetall h", "f 2") == "");
+  CHECK(status_in_ledgers(world, removal) == WriteFate::kExpired);
 }
 
 TEST_CASE_FIXTURE(KeyLayout, "ap keys: the TTL of a losing string does not keep the key counted") {

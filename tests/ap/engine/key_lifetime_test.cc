@@ -7,7 +7,7 @@
 #include <string>
 #include <utility>
 
-#include "ap/engine/reclaimer.h"
+#include "ap/legacy/reclaimer.h"
 #include "ap/replica/moment.h"
 #include "ap/wire/packed.h"
 #include "core/api/reply_gate.h"

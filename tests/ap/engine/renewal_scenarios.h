@@ -6,7 +6,7 @@
 #include <string>
 #include <utility>
 
-#include "ap/engine/reclaimer.h"
+#include "ap/legacy/reclaimer.h"
 #include "ap/replica/cell.h"
 #include "datatypes/expiry.h"
 #include "tests/ap/engine/redis_text.h"

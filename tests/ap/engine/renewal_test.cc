@@ -9,7 +9,7 @@
 #include <utility>
 #include <vector>
 
-#include "ap/engine/reclaimer.h"
+#include "ap/legacy/reclaimer.h"
 #include "core/util/random.h"
 #include "tests/ap/engine/next_window_scenarios.h"
 #include "tests/ap/engine/renewal_scenarios.h"

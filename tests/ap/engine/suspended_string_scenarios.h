@@ -1,5 +1,5 @@
 // APPEND and SETRANGE on a string whose TTL an unverified clock has suspended
-// (ap/engine/deferred_expiry.h). Each scenario returns what went wrong, or nothing.
+// (ap/legacy/deferred_expiry.h). Each scenario returns what went wrong, or nothing.
 #pragma once
 
 #include <cstddef>

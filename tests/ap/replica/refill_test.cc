@@ -1,4 +1,5 @@
 #include "ap/replica/refill.h"
+#include "ap/key/key_rows.h"
 
 #include <doctest/doctest.h>
 
@@ -361,6 +362,30 @@ TEST_CASE("scrub: a record that has vanished from the base, or come back, shows"
   CHECK(check(contents));
   cells.emplace("back", taken.mapped());
   CHECK(!check(contents));
+}
+
+TEST_CASE_FIXTURE(capstan::test::KeyLayout, "scrub: any head or page that has vanished shows") {
+  EngineWorld world(1);
+  world.put(0, "small", "v");
+  world.put(0, "long", std::string(5000, 'v'));
+  DataRequest add{{"sadd", "large"}};
+  for (int i = 0; i < 8000; ++i) add.args.push_back("member " + std::to_string(i));
+  world.get(0, TxnRequest{{}, {{std::move(add)}}, {}, true});
+  world.run(kCheckpointTicks);
+  const auto is_intact = [](const capstan::MemoryBase::Contents& contents) {
+    const capstan::MemoryBase base(contents);
+    return check_copy(**base.view(), [] { return false; }).has_value();
+  };
+  const capstan::MemoryBase::Contents whole = world.base(0).contents();
+  const auto space = static_cast<std::size_t>(kKeySpace);
+  REQUIRE(is_intact(whole));
+  REQUIRE(whole.live[space].size() > 100);
+  for (const auto& [name, row] : whole.live[space]) {
+    if (!name.starts_with(kHeadPrefix) && !name.starts_with(kPagePrefix)) continue;
+    capstan::MemoryBase::Contents contents = whole;
+    contents.live[space].erase(name);
+    CHECK(!is_intact(contents));
+  }
 }
 
 TEST_CASE("ap refill: a rebuilt replica serves alone after a restart without a checkpoint") {

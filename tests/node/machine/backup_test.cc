@@ -2,6 +2,7 @@
 #include <doctest/doctest.h>
 
 #include "ap/engine/engine.h"
+#include "ap/key/key_rows.h"
 #include "core/util/hash.h"
 #include "core/util/random.h"
 #include "node/server/backup_file.h"
@@ -203,7 +204,7 @@ TEST_CASE("backup: an AP backend that lost a row is refused") {
   BackedUpNode source(Mode::kAp);
   source.put("a");
   BackedUpNode damaged(Mode::kAp, source.backup());
-  REQUIRE(damaged.node.bases[GroupId{1}].commit({{Space::kCell, "a", std::nullopt}}));
+  REQUIRE(damaged.node.bases[GroupId{1}].commit({{ap::kKeySpace, "ka", std::nullopt}}));
   CHECK(damaged.refuses(*damaged.open(), Reason::kCorrupt));
 }
 

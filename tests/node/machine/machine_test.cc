@@ -113,7 +113,7 @@ TEST_CASE("machine: a base that cannot be read ends the node in both modes, alre
 
     Alone node(mode);
     node.settle();
-    node.base.rot(mode == Mode::kCp ? Space::kNow : Space::kCell, "k");
+    node.base.rot(Space::kNow, mode == Mode::kCp ? "k" : "kk");  // see ap/key/key_rows.h
     CHECK_THROWS_AS(node.ask(get("k")), BaseFailed);
   }
 }

@@ -120,6 +120,7 @@ TEST_CASE("rank index: an idle node finishes an index that exceeds its memtable"
   for (const Mode mode : {Mode::kCp, Mode::kAp}) {
     INFO("CP: ", mode == Mode::kCp);
     MemoryNode node(mode);
+    node.config.engine.stores_keys = false;  // the pages of an AP key need no index
     node.config.engine.checkpoint_interval = kSecond / 10;
     node.config.engine.checkpoint_table_bytes = 1;  // so that the last step is stored too
     node.start();

@@ -1,4 +1,4 @@
-#include "ap/engine/mark_resolver.h"
+#include "ap/legacy/mark_resolver.h"
 
 #include <algorithm>
 #include <optional>

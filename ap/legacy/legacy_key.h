@@ -24,13 +24,11 @@
 #include <utility>
 #include <vector>
 
+#include "ap/replica/conversion.h"
 #include "ap/replica/moment.h"
 #include "crdt/key/key.h"
 
 namespace capstan::ap::legacy {
-
-// The key that takes a row. Requires that the row is not about users.
-std::string key_for_row(ByteView row);
 
 class RowKey {
  public:

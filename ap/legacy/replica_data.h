@@ -85,7 +85,7 @@ class ReplicaData final : public ClientStore {
   // With the lease that the key hangs on, if it does.
   std::optional<Moment> given_moment(const std::string& key) const;
   std::optional<Ttl> ttl_of(const std::string& key) const override;
-  // A PERSIST stays while its key has contents; see Requests::forget_lasting().
+  // A PERSIST stays while its key has contents; see RowRules::forget_lasting().
   void give(const std::string& key, std::int64_t ms, std::int64_t lease) override;
   void revoke(const std::string& key) override;
 

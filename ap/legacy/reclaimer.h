@@ -26,7 +26,7 @@
 
 #include "ap/engine/expiry_standby.h"
 #include "ap/engine/key_count.h"
-#include "ap/engine/mark_resolver.h"
+#include "ap/legacy/mark_resolver.h"
 #include "ap/replica/replica.h"
 #include "datatypes/request_budget.h"
 
@@ -57,8 +57,6 @@ class Reclaimer {
   void advance();
   // Finds the deleted keys whose sweep a restart has interrupted.
   void resume();
-  // The replica has begun to store keys.
-  void forget_all() { sweeps_.clear(), queue_.clear(); }
   // A local client has deleted `key`.
   void deleted(const std::string& key);
 

@@ -1,4 +1,4 @@
-#include "ap/replica/legacy_key.h"
+#include "ap/legacy/legacy_key.h"
 
 #include <algorithm>
 #include <limits>

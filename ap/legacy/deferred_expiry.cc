@@ -1,4 +1,4 @@
-#include "ap/engine/deferred_expiry.h"
+#include "ap/legacy/deferred_expiry.h"
 
 #include <algorithm>
 #include <functional>
@@ -7,7 +7,7 @@
 #include <vector>
 
 #include "ap/engine/mutants.h"
-#include "ap/engine/replica_data.h"
+#include "ap/legacy/replica_data.h"
 #include "datatypes/data_budget.h"
 #include "datatypes/data_elements.h"
 

@@ -3,15 +3,18 @@
 //   'c'        u8 rows remain, vector of the writes at the beginning
 //   'o', key   the key has yet to be published; the value is the TTL of a lease in seconds, or
 //   empty
-#include "ap/replica/conversion.h"
-
 #include <algorithm>
+#include <functional>
+#include <memory>
+#include <optional>
+#include <set>
 #include <utility>
 #include <vector>
 
 #include "ap/key/mutants.h"
 #include "ap/key/row_place.h"
-#include "ap/replica/legacy_key.h"
+#include "ap/legacy/legacy_key.h"
+#include "ap/replica/conversion.h"
 #include "ap/wire/packed.h"
 #include "core/storage/memory_base.h"
 #include "core/util/check.h"
@@ -83,7 +86,77 @@ Loaded load_rows(const Table& table, const VersionVector& known, StoredKey& key,
   return loaded;
 }
 
+class RowConversion final : public Conversion, private KeyStore::Unconverted {
+ public:
+  RowConversion(Table& table, CausalState& causal, CellStore& cells, KeyStore& keys,
+                LocalWriter& writer, KeyEditor& editor)
+      : table_(table),
+        causal_(causal),
+        cells_(cells),
+        keys_(keys),
+        writer_(writer),
+        editor_(editor) {}
+
+  void load() override;
+  void begin() override;
+
+  bool is_running() const override { return keys_.has_rows() || has_unpublished_; }
+  std::uint64_t converted_rows() const override { return converted_rows_; }
+  bool step(bool may_write) override;
+  bool is_ready(const KeyBounds& bounds) override;
+
+ private:
+  void convert(ByteView key) override { move_rows(std::string(key), SIZE_MAX); }
+  void merged(const StoredKey& key, const KeyArrival& arrival) override;
+
+  void index_by_key();
+  // Returns the number of rows, which is `limit` unless the key is complete.
+  std::size_t move_rows(const std::string& key, std::size_t limit);
+  void convert_some();
+  void publish_later(ByteView key, ByteView granted = {});
+  void keep_grant(const std::string& lease, const std::string& granted);
+  void publish_some();
+  bool has_published(const KeyHead& head) const;
+
+  Table& table_;
+  CausalState& causal_;
+  CellStore& cells_;
+  KeyStore& keys_;
+  LocalWriter& writer_;
+  KeyEditor& editor_;
+
+  VersionVector known_;  // at begin()
+  std::string next_row_;
+  std::set<std::string> wanted_;  // large keys
+  std::uint64_t converted_rows_ = 0;
+  bool has_unpublished_ = false;
+};
+
 }  // namespace
+
+std::unique_ptr<Conversion> make_conversion(Table& table, CausalState& causal, CellStore& cells,
+                                            KeyStore& keys, LocalWriter& writer,
+                                            KeyEditor& editor) {
+  return std::make_unique<RowConversion>(table, causal, cells, keys, writer, editor);
+}
+
+void each_key_or_rows(const Table& table, ByteView from, ByteView to,
+                      const std::function<bool(const StoredKey&)>& visit) {
+  std::optional<std::string> head;
+  const auto find_head = [&](ByteView first) {
+    head.reset();
+    scan_heads(table, first, to, [&](ByteView name, ByteView) { return !(head = name); });
+  };
+  find_head(from);
+  for (RowKeyNames rows(table, from, to); head || rows.peek() != nullptr;) {
+    const bool is_head = head && (rows.peek() == nullptr || *head <= *rows.peek());
+    const std::string name = is_head ? *head : *rows.peek();
+    const std::unique_ptr<const StoredKey> key = read_stored_key(KeyRows(table), name);
+    if (!key->is_empty() && !visit(*key)) return;
+    if (rows.peek() != nullptr && *rows.peek() == name) rows.pop();
+    if (is_head) find_head(name + '\0');
+  }
+}
 
 bool has_unconverted_rows(const Table& table) {
   return stored_state(table).value_or(ConversionState()).has_rows;
@@ -113,7 +186,7 @@ std::pair<std::string, KeyState> salvaged_key(const std::string& row, const Cell
   return {std::move(name), std::move(state)};
 }
 
-void Conversion::load() {
+void RowConversion::load() {
   const std::optional<ConversionState> state = stored_state(table_);
   if (!state) return;
   known_ = state->known;
@@ -127,7 +200,7 @@ void Conversion::load() {
 
 // A key has one bucket, and its rows had many. A write that only a bucket has seen therefore makes
 // its key pending.
-void Conversion::begin() {
+void RowConversion::begin() {
   CAPSTAN_ASSERT(!keys_.is_active() && !writer_.has_batch());
   const bool is_empty = causal_.joined_vector().empty();
   causal_.forget_ahead();
@@ -141,20 +214,21 @@ void Conversion::begin() {
   load();
 }
 
-void Conversion::index_by_key() {
+void RowConversion::index_by_key() {
   if (key_mutants::index_keeps_rows) return;
   cells_.rename_index([](const std::string& row) {
     return is_about_users(row) ? std::nullopt : std::optional(key_for_row(row));
   });
 }
 
-std::size_t Conversion::move_rows(const std::string& key, std::size_t limit) {
+std::size_t RowConversion::move_rows(const std::string& key, std::size_t limit) {
   KeyEdit edit(keys_, key, {KeyEdit::Source::kConversion});
   CAPSTAN_ASSERT(edit.key().is_empty() || edit.key().notes().has_old_rows);
   const Loaded loaded = load_rows(table_, known_, edit.key(), limit);
   edit.commit();
   if (keys_.is_trial()) return 0;
   if (loaded.is_pending && !key_mutants::pending_key_unpublished) publish_later(key);
+  converted_rows_ += loaded.rows.rows.size();
   cells_.erase_converted(loaded.rows.rows);
   for (const auto& [row, cell] : loaded.rows.rows) {
     // No cell will tell the status of these writes.
@@ -164,7 +238,7 @@ std::size_t Conversion::move_rows(const std::string& key, std::size_t limit) {
   return loaded.rows.is_last ? std::min(loaded.rows.rows.size(), limit - 1) : limit;
 }
 
-void Conversion::convert_some() {
+void RowConversion::convert_some() {
   for (std::size_t left = kRowsPerStep; left > 0;) {
     std::optional<std::string> row;
     const auto take = [&](ByteView name, ByteView) {
@@ -182,7 +256,7 @@ void Conversion::convert_some() {
   }
 }
 
-bool Conversion::is_ready(const KeyBounds& bounds) {
+bool RowConversion::is_ready(const KeyBounds& bounds) {
   if (!keys_.has_rows() || !bounds.single || is_element(bounds.from) || bounds.from.empty()) {
     return true;
   }
@@ -195,19 +269,19 @@ bool Conversion::is_ready(const KeyBounds& bounds) {
   return false;
 }
 
-bool Conversion::has_published(const KeyHead& head) const {
+bool RowConversion::has_published(const KeyHead& head) const {
   return std::ranges::any_of(head.writers(), [&](const KeyHead::Writer& one) {
     return one.converted && one.actor.node == causal_.node();
   });
 }
 
-void Conversion::publish_later(ByteView key, ByteView granted) {
+void RowConversion::publish_later(ByteView key, ByteView granted) {
   const std::string row = concat(kUnpublishedPrefix, key);
   if (!granted.empty() || !table_.get(kKeySpace, row)) table_.put(kKeySpace, row, granted);
   has_unpublished_ = true;
 }
 
-void Conversion::merged(const StoredKey& key, const KeyArrival& arrival) {
+void RowConversion::merged(const StoredKey& key, const KeyArrival& arrival) {
   const auto is_new = [&](const KeyHead::Writer& one) {
     return one.converted && !arrival.we_saw.covers({one.actor, one.converted});
   };
@@ -224,7 +298,7 @@ void Conversion::merged(const StoredKey& key, const KeyArrival& arrival) {
 
 // In rows, a second grant of an ID has replaced the first one. It can have expired although the
 // first one is kept alive.
-void Conversion::keep_grant(const std::string& lease, const std::string& granted) {
+void RowConversion::keep_grant(const std::string& lease, const std::string& granted) {
   const std::string element = place_of(lease).element;
   std::shared_ptr<const StoredKey> key = keys_.read(lease);
   const KeyView view = key->view(keys_.clock());
@@ -239,7 +313,7 @@ void Conversion::keep_grant(const std::string& lease, const std::string& granted
 }
 
 // A large key that is half converted waits for its last step.
-void Conversion::publish_some() {
+void RowConversion::publish_some() {
   constexpr std::size_t kKeysPerStep = kRowsPerStep / kRowsPerKey;
   std::vector<std::pair<std::string, std::string>> keys;
   table_.scan(kKeySpace, kUnpublishedPrefix, kUnpublishedEnd, [&](ByteView row, ByteView granted) {
@@ -258,7 +332,7 @@ void Conversion::publish_some() {
   }
 }
 
-bool Conversion::step(bool may_write) {
+bool RowConversion::step(bool may_write) {
   if (keys_.has_rows()) convert_some();
   if (has_unpublished_ && may_write) publish_some();
   return is_running();

@@ -1,4 +1,4 @@
-#include "ap/engine/replica_data.h"
+#include "ap/legacy/replica_data.h"
 
 #include <algorithm>
 #include <cstdint>

@@ -1,4 +1,4 @@
-#include "ap/engine/reclaimer.h"
+#include "ap/legacy/reclaimer.h"
 
 #include <algorithm>
 #include <cstddef>
@@ -11,7 +11,7 @@
 
 #include "ap/engine/leases.h"
 #include "ap/engine/mutants.h"
-#include "ap/engine/replica_data.h"
+#include "ap/legacy/replica_data.h"
 #include "ap/replica/key_prefetch.h"
 #include "datatypes/data_elements.h"
 #include "datatypes/data_expiry.h"
@@ -236,7 +236,7 @@ std::optional<Reclaimer::Step> Reclaimer::step_before_write(const std::string& k
   take_notices();
   const std::optional<Moment> latest = replica_.expiry_of(key);
   if (!latest) return std::nullopt;
-  // ap/engine/deferred_expiry.h handles a deadline that only an unverified clock has reached.
+  // ap/legacy/deferred_expiry.h handles a deadline that only an unverified clock has reached.
   const bool expired = has_open_expired(latest, replica_.time().earliest);
   const auto sweep = sweeps_.find(key);
   const bool is_swept = sweep != sweeps_.end() && !sweep->second.waits_for_sync;
