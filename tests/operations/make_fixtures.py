@@ -6,15 +6,16 @@ Every store has a checkpoint and later WAL records. n1 shut down gracefully; n2 
 
 import json
 import re
+import signal
 import subprocess
 import time
 
-from cluster import (AP_IN_CP, DEFAULT_AP, DEFAULT_CP, MODES, Cluster, Skip, assert_equal, case,
-                     cluster_case, eventually_equal, main, placements_of, wait_until)
+from cluster import (AP_IN_AP, AP_IN_CP, DEFAULT_AP, DEFAULT_CP, MODES, Cluster, Skip, assert_equal,
+                     case, cluster_case, eventually_equal, main, placements_of, wait_until)
 from data_types import DATA_TYPES, command
 from lua_samples import COMMON, CORRECTED, VARIABLE
 from model import FAR_DEADLINE_MS, Model, now_ms
-from old_release import ROOT, V0_1, V0_3, release_of
+from old_release import ROOT, V0_1, V0_3, V0_4, release_of
 from version_4_rows import Version4Rows
 
 # The hash fields that each generation writes. A page holds two fields, so generation 2 touches more
@@ -23,6 +24,7 @@ RUN_GENERATIONS = {1: range(5000), 2: range(1, 5000, 2), 3: range(30)}
 RUN_DELETES = range(2, 5000, 4)  # the fields of the tombstones in a run
 OTHER_MODE = {"cp": "ap", "ap": "cp"}
 LARGE_SET = 20_000  # elements; their removal takes longer than a kill
+SEALED_SET = 1500  # elements; their conversion takes two steps
 # The bytes that identify the state of an expiry row (ap/replica/moment.cc of release 0.3.0).
 # Release 0.4.0 keeps them.
 EXPIRY_STATES = {"open": bytes(16) + b"\x10", "sealed": bytes(16) + b"\x11",
@@ -329,6 +331,64 @@ def expiry_rows(cluster):
     pack(release, "expiry", cluster, rows.model, [node.name for node in cluster.nodes])
 
 
+class PendingExpiry(ExpiryRows):
+    """The same groups in the default keyspace and in an AP keyspace, with unapplied seals."""
+
+    PLACEMENTS = [DEFAULT_AP, AP_IN_AP]
+
+    def __init__(self, cluster, model):
+        self.cluster, self.model, self.renewed_alone = cluster, model, {}
+
+    def write(self, node, group, number, kinds=DATA_TYPES):
+        keys = {f"{x.prefix}{group}/{kind}": kind for x in self.PLACEMENTS for kind in kinds}
+        node.pipeline(command(DATA_TYPES[kind].update, key, number) for key, kind in keys.items())
+        return keys
+
+    def crash_with_seals(self, group):
+        """n2 is paused at the deadline, and seals it when the next writes of n1 arrive.
+
+        n2 then runs in short slices, and is killed before it has applied the seal of the large set.
+        """
+        n1, n2, _ = self.cluster.nodes
+        n2.redis("SADD", f"d/{group}/set", *range(SEALED_SET))
+        keys = self.write(n2, group, 1)
+        self.expire(n2, keys, deadline := now_ms() + 3000)
+        self.cluster.wait_converged()
+        n2.signal(signal.SIGSTOP)
+        assert now_ms() < deadline, "the machine is too slow"
+        wait_until(lambda: not any(n1.pipeline(("EXISTS", key) for key in keys)), "the expiry")
+        self.model.expect(self.write(n1, group, 2), [2])
+        time.sleep(2)
+        seal = re.compile(b"(?s)d/%s/set.{0,40}%s" % (group.encode(), EXPIRY_STATES["sealed"]))
+
+        def has_sealed():
+            n2.signal(signal.SIGCONT)
+            time.sleep(0.0005)
+            n2.signal(signal.SIGSTOP)
+            return any(seal.search(x.read_bytes()) for x in n2.wal_segments(DEFAULT_AP))
+
+        wait_until(has_sealed, "a seal in the WAL", pause_max=0.001)
+        self.cluster.kill()
+
+
+def pending_expiry():
+    """The input of key_conversion_test.py. Later releases do not store these states."""
+    with Cluster.of(*PendingExpiry.PLACEMENTS, auth=True) as cluster:
+        if (release := running_release(cluster)) != V0_4:
+            raise Skip("only 0.4.0 writes this fixture")
+        (n1, n2, n3), rows = cluster.nodes, PendingExpiry(cluster, Model(release.cluster_version))
+        rows.model.populate(cluster)
+        rows.miss_deadlines_and_renewals()
+        rows.seal()
+        rows.model.expect(rows.renewed_alone, [1], FAR_DEADLINE_MS)
+        rows.crash_with_seals("sealing")
+        rows.suspend()
+        rows.check_marked(n1, "expired", "ttl_missed", "key_missed", "sealed", "renewed_alone")
+        rows.check_stored(n2, sealing="sealed")
+        rows.check_stored(n3, expired="open", renewed="open", suspended="suspended")
+        pack(release, "pending-expiry", cluster, rows.model, [x.name for x in cluster.nodes])
+
+
 def scripts(cluster):
     """The WAL alone holds scripts whose results depend on the cluster version."""
     if (release := running_release(cluster)).cluster_version < 3:
@@ -369,5 +429,6 @@ if __name__ == "__main__":
     cluster_case(MODES, all_placements=True)(version_4_rows)
     cluster_case([DEFAULT_CP, DEFAULT_AP])(switched)
     cluster_case(on=DEFAULT_AP)(expiry_rows)
+    case(pending_expiry)
     cluster_case(on="cp", size=1, flags=["--max-read-bytes=16MiB"])(scripts)
     main(jobs=3)
