@@ -33,6 +33,7 @@ def is_about_wording(expression, values):
     return bool(searches) and 'R"(' not in expression and (has_prose or not literals)
 
 
+DOCTEST_FOLDERS = {V0_1: "node", V0_2: "app", V0_3: "app", V0_4: "app"}
 CORRECTIONS = [
     Correction(
         "The tests wait for the newest cluster version by its number",
@@ -175,6 +176,18 @@ CORRECTIONS = [
         "The test harness restarted a node while its earlier process still held the directory",
         edits={V0_1: [("node/processes.cc", "void TestCluster::start(std::size_t i) {",
                        "void TestCluster::start(std::size_t i) { nodes_[i].reset();")]}),
+    Correction(
+        "The write ledger counted a SET with a TTL as two writes",
+        edits={release: [(f"{folder}/conflicts_process_test.cc", '"set passing-by v px 100");',
+                          f'"set passing-by v px 3000"); {call}(2, "set leaving v px 3000");')]
+               for release, folder in DOCTEST_FOLDERS.items()
+               for call in ["redis" if release is V0_1 else "cluster.redis_cli"]}),
+    Correction(
+        "The tests expected one order for the events of a heal, which the manual leaves open",
+        edits={release: [(f"{folder}/redis_events_test.cc",
+                          'told("s", "sadd") + told("n", "incrby")',
+                          'told("n", "incrby") + told("s", "sadd")')]
+               for release, folder in DOCTEST_FOLDERS.items()}),
     Correction(
         "The reference described an earlier release, and messages used private terms",
         failures={(V0_1, "command_line"): ["cc:59: "], (V0_2, "command_line"): ['"reference"'],
