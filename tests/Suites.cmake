@@ -274,7 +274,7 @@ foreach(script IN LISTS scripts)
     set(seconds 110)
     set(slots ${realtime_slots})
   elseif(name MATCHES "/(lua|matrix|members|programs|scripts|search|stores|upgrade|workloads)$"
-      OR name STREQUAL operations/slow_links)
+      OR name MATCHES "/(key_conversion|slow_links)$")
     set(seconds 100)
   endif()
   capstan_script(${name} ${seconds} REALTIME ${slots} COMMAND ${command})

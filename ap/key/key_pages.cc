@@ -179,14 +179,17 @@ void KeyPages::set(ByteView element, KeyCell cell) {
   const bool narrows = cell.empty() || element == kOwnCell || !before.tombstones.empty() ||
                        (!old.empty() && !old.exists(saved_visible_));
   if (element == kOwnCell) initials_ &= ~bit_of(kOwnCell);
+  // The summary of a plain string stays exact, so that no tally has to read the cell.
+  const bool is_plain = initials_ == 0 && root_.height == 0;
   if (!cell.empty()) initials_ |= bit_of(element);
   for (Subtree* tree = &root_;;) {
     tree->shown = stored_tally(*tree, saved_visible_).value_or(CellTally()) + shown;
     tree->live = tree->live + live;
+    if (is_plain) tree->summary = {};
     tree->summary.add(summary);
     Node& node = open(*tree);
     node.is_changed = true;
-    node.needs_summary |= narrows;
+    node.needs_summary |= narrows && !(is_plain && !cell.empty());
     if (tree->height == 0) {
       const auto known = node.cells.find(element);
       KeyCell& stored =

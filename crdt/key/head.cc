@@ -1,6 +1,7 @@
 #include "crdt/key/head.h"
 
 #include <algorithm>
+#include <span>
 #include <tuple>
 #include <utility>
 
@@ -78,9 +79,11 @@ void KeyHead::raise(Sequence Writer::* position, const VersionVector& to) {
 
 DotSpans KeyHead::spans(bool ignores_unverified) const {
   DotSpans all;
+  // Without an expiry, a TTL holds only writes that are visible anyway.
+  const bool ttls_matter = has_expiry() || key_mutants::renewal_beats_delete;
   for (const Writer& one : writers_) {
     Sequence hidden = std::max(one.expired, one.cleared);
-    for (const KeyTtl& ttl : ttls_) {
+    for (const KeyTtl& ttl : ttls_matter ? ttls_ : std::span<const KeyTtl>()) {
       if (ttl.is_unverified_expiry() && !ignores_unverified) {
         hidden = std::max(hidden, ttl.expires.of(one.actor));
         continue;
