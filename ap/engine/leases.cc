@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "ap/engine/mutants.h"
+#include "ap/key/mutants.h"
 #include "core/util/coding.h"
 #include "core/util/hash.h"
 #include "core/util/limits.h"
@@ -130,7 +131,11 @@ bool Leases::follow_lease(const std::string& key) {
 
 void Leases::extend_keys(const std::string& row) {
   const auto id = static_cast<std::int64_t>(Reader(ByteView(row).substr(leases().size())).u64_be());
-  for (const std::string& key : keys_of(id)) follow_lease(key);
+  bool has_extended = false;
+  for (const std::string& key : keys_of(id)) has_extended |= follow_lease(key);
+  // The lease must hold their entries too, or an expiry could detach keys that stay alive.
+  if (has_extended && !key_mutants::extended_key_detached)
+    set_deadline(id, store_.moment(row).value_or(0));
 }
 
 void Leases::hang(const std::string& key, std::int64_t id) {

@@ -9,7 +9,7 @@
 #include "core/util/overloaded.h"
 #include "core/util/sliced_containers.h"
 #include "datatypes/data_command.h"
-#include "datatypes/data_elements.h"
+#include "datatypes/data_expiry.h"
 #include "datatypes/script_call.h"
 
 namespace capstan::ap {

@@ -20,6 +20,7 @@ CAPSTAN_KEY_MUTANT(expiry_always_final);
 CAPSTAN_KEY_MUTANT(stale_write_kept);
 CAPSTAN_KEY_MUTANT(empty_key_split);
 CAPSTAN_KEY_MUTANT(renewed_key_stays_due);
+CAPSTAN_KEY_MUTANT(extended_key_detached);
 // Conversion (ap/replica/conversion.h)
 CAPSTAN_KEY_MUTANT(mark_converted_to_delete);
 CAPSTAN_KEY_MUTANT(seal_unconverted);

@@ -181,7 +181,8 @@ void KeyEdit::update_string(const DotSpans& visible, Revision revision) {
   if (!store_.cells_.key_events().wanted()) return;
   const bool is_expiry =
       cause_.is_expiry || (is.reg.is_value() && !key_->head().is_cleared(is.reg.tag.dot));
-  store_.cells_.key_events().changed(key_->name(), existed, how_of(was, is, visible, is_expiry), 0);
+  const KeyEvents::How how = how_of(existed ? was : KeyCell(), is, visible, is_expiry);
+  store_.cells_.key_events().changed(key_->name(), existed, how, 0);
 }
 
 void KeyEdit::update_index() {

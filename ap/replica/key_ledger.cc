@@ -23,10 +23,11 @@ void note_loser(Books& books, const StoredKey& key, ByteView element, const KeyR
   const Dot& write = loser.tag.dot;
   if (books.log().lists(write)) return;
   const bool is_cleared = fate_of_hidden(key.head(), write) == WriteFate::kSuperseded;
-  if (loser.deletes && is_cleared) {
-    books.collected(row_at(key.name(), element), loser.tag);  // it was waiting for that
-  } else if (loser.deletes && key.head().visible().contains(write)) {
+  const bool meets_delete = key.cells().get(element).reg.deletes;
+  if (loser.deletes && (meets_delete || key.head().visible().contains(write))) {
     books.merged(write);
+  } else if (loser.deletes && is_cleared) {
+    books.collected(row_at(key.name(), element), loser.tag);  // it was waiting for that
   } else {
     is_cleared ? books.superseded(write) : books.expired(write);
   }

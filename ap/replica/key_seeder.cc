@@ -4,7 +4,6 @@
 #include <vector>
 
 #include "ap/key/row_place.h"
-#include "ap/replica/key_edit.h"
 
 namespace capstan::ap {
 
@@ -13,10 +12,24 @@ std::uint64_t KeySeeder::generation_of(const std::string& key) const {
   return known == generations_.end() ? 0 : known->second;
 }
 
+void KeySeeder::flush() {
+  if (edit_) edit_->commit();
+  edit_.reset();
+  edit_bytes_ = 0;
+}
+
+ReplicatedKey KeySeeder::open(const std::string& key) {
+  constexpr std::size_t kEditBytesMax = std::size_t{16} << 10;
+  if (edit_ && (edit_->name() != key || edit_bytes_ > kEditBytesMax)) flush();
+  if (!edit_) edit_.emplace(keys_, key, KeyEdit::Cause{KeyEdit::Source::kSnapshot});
+  return edit_->key().rules();
+}
+
 void KeySeeder::retire(const LwwTag& tag, const std::string& collection) {
   const Collection retired = collection_of(collection);
   if (!retired_.insert(collection).second || retired.generation != generation_of(retired.key))
     return;
+  flush();
   KeyEdit edit(keys_, retired.key, {KeyEdit::Source::kSnapshot});
   const ByteView type = ByteView(collection).substr(collection.size() - 1);
   std::vector<std::string> elements;
@@ -35,9 +48,7 @@ void KeySeeder::seed(const Actor& origin, const std::string& row,
   if (is_expiry(row)) {
     const std::string key = row.substr(expiry_set().size());
     if (is_client_collection(key)) return value ? retire(tag, key) : void(retired_.erase(key));
-    KeyEdit edit(keys_, key, {KeyEdit::Source::kSnapshot});
-    edit.key().rules().seed_deadline(tag.dot, value ? std::stoll(*value) : KeyTtl::kNoDeadline);
-    return edit.commit();
+    return open(key).seed_deadline(tag.dot, value ? std::stoll(*value) : KeyTtl::kNoDeadline);
   }
   if (is_element(row)) {
     const Collection of = collection_of(row);
@@ -48,9 +59,9 @@ void KeySeeder::seed(const Actor& origin, const std::string& row,
     }
   }
   const RowPlace place = place_of(row);
-  KeyEdit edit(keys_, place.key, {KeyEdit::Source::kSnapshot});
-  edit.key().rules().seed(tag, place.element, std::move(value));
-  edit.commit();
+  const std::size_t bytes = row.size() + (value ? value->size() : 0);
+  open(place.key).seed(tag, place.element, std::move(value));
+  edit_bytes_ += bytes;
 }
 
 }  // namespace capstan::ap

@@ -7,13 +7,14 @@
 // Memory: the names of the retired collections, and of the keys whose generation is not 0.
 #pragma once
 
+#include <cstddef>
 #include <cstdint>
 #include <map>
 #include <optional>
 #include <set>
 #include <string>
 
-#include "ap/replica/key_store.h"
+#include "ap/replica/key_edit.h"
 
 namespace capstan::ap {
 
@@ -23,12 +24,17 @@ class KeySeeder {
 
   // Sets or removes a row. The value of an expiry row is a time in ms.
   void seed(const Actor& origin, const std::string& row, std::optional<std::string> value);
+  // Stores the last rows. Consecutive elements of a key share one edit.
+  void flush();
 
  private:
+  ReplicatedKey open(const std::string& key);
   void retire(const LwwTag& tag, const std::string& collection);
   std::uint64_t generation_of(const std::string& key) const;
 
   KeyStore& keys_;
+  std::optional<KeyEdit> edit_;
+  std::size_t edit_bytes_ = 0;
   std::set<std::string, std::less<>> retired_;
   std::map<std::string, std::uint64_t> generations_;  // of the stored elements
 };

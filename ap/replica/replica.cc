@@ -155,6 +155,7 @@ void Replica::recover(const Recovered& recovered) {
 }
 
 void Replica::save() {
+  seeder_.flush();
   writer_.close_batch();
   SavedState state;
   causal_.save(state);
@@ -172,6 +173,7 @@ void Replica::save() {
 
 // Every member has the snapshot, so its dot counts as trimmed.
 void Replica::begun(const Actor& origin) {
+  seeder_.flush();
   causal_.add(Dot{origin, {1}});
   stability_.raise_horizon({{origin, {1}}}, {});
 }

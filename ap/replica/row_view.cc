@@ -122,10 +122,10 @@ std::optional<Cell> row_of(const StoredKey& key, ByteView element, const KeyCell
         floor == slot.last && !slot.is_removed() && !is_deleted(head, slot.dot());
     if (has_expired) mark.counts.take(up_to(floor));
     row.counter.take(up_to(has_expired ? slot.removed : floor));
-    is_reset |= floor == slot.last && !has_expired && !slot.is_removed();
+    is_reset |=
+        floor >= slot.begun && floor > slot.removed && is_deleted(head, {slot.actor, floor});
   }
-  if (is_reset && hiders.deleted && !row.counter.live())
-    std::ignore = row.counter.leave_mark(hiders.deleted);
+  if (is_reset && hiders.deleted) std::ignore = row.counter.leave_mark(hiders.deleted);
   if (mark.expires()) {
     mark.seen = ExpiryContext::exact(expired_writes(head));
     row.siblings.take({hiders.last, encode_mark(mark)});

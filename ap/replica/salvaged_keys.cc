@@ -2,6 +2,7 @@
 
 #include "ap/key/stored_key.h"
 #include "ap/wire/mutants.h"
+#include "core/util/check.h"
 
 namespace capstan::ap {
 namespace {

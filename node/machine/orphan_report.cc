@@ -56,6 +56,12 @@ class OrphanReport::Batch {
     if (key.empty()) return;  // an internal row
     const bool unreported = ap::is_beyond(cell, replicas_.cut);
     if (!unreported && !replicas_.rows.get(Space::kCell, expiry_name(key))) return;
+    // A collection that has started again has no expiry row, so the second pass misses it.
+    if (key != restarted_key_ && name != key && cell.live() && log_.row(expiry_name(key)) &&
+        !replicas_.rows.get(Space::kCell, expiry_name(key))) {
+      restarted_key_ = key;
+      add_expiry(key);
+    }
     const ap::LeftOutExpiry& expiry = expiry_of(key);
     const bool is_hidden = cell.marked && !cell.live();
     if (!is_hidden && !expiry.removes(name, cell)) {
@@ -190,7 +196,7 @@ class OrphanReport::Batch {
   KeyspaceStep& step_;
   ClusterVersion version_;
   std::size_t rows_ = 0, bytes_ = 0;
-  std::string expiry_key_;
+  std::string expiry_key_, restarted_key_;
   std::optional<ap::LeftOutExpiry> expiry_;  // of expiry_key_
 };
 

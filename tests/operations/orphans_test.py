@@ -69,6 +69,9 @@ TTL_CONFLICTS = [
     ("SADD @ x", "EXPIRE @ 5000", "SADD @ b", "b x", 5000),
     ("SADD @ x; EXPIRE @ 9000", "SADD @ a; PERSIST @", "", "a x", -1),
     ("SET @ x EX 9000", "DEL @; SADD @ a; EXPIRE @ 5000", "", "a", 5000),
+    ("HSET @ e x; EXPIRE @ 9000", "DEL @; HSET @ f v", "", "f v", -1),
+    ("SADD @ x; EXPIRE @ 9000", "SREM @ x; SADD @ a", "", "a", -1),
+    ("SADD @ x", "SADD @ a", "EXPIRE @ 5000", "a x", 5000),
 ]
 
 
@@ -99,6 +102,35 @@ def concurrent_ttls_resolve_as_in_ap_mode(cluster, how):
     heal_and_wait_for_report(cluster)
     assert "All orphaned writes were merged" in n1.cli("keyspace", "merge-orphans", "a/").stdout
     assert_equal(differences(), [])
+
+
+@cluster_case(on=AP_IN_CP)
+def a_replaced_ttl_is_no_renewal(cluster):
+    n1, _, n3 = cluster.nodes
+    run(n1, f"SADD a/set old; EXPIRE a/set {LONG}")
+    cluster.wait_converged()
+    cluster.partition(n3)
+    n3.redis("SADD", "a/set", "new")
+    n1.redis("PEXPIRE", "a/set", 300)
+    eventually_equal(lambda: n1.status(AP_IN_CP)["keys"], 0)
+    switch_without(cluster, n3)
+    heal_and_wait_for_report(cluster)
+    n1.cli("keyspace", "merge-orphans", "a/")
+    assert_equal((contents(n1, "a/set"), ttl_of(n1, "a/set")), ("new", -1))
+
+
+@cluster_case(on=CP_IN_AP)
+def a_delete_is_merged_beside_a_concurrent_increment(cluster):
+    n1, _, n3 = cluster.nodes
+    run(n1, "INCRBY count 14; HINCRBY hash f 14")
+    cluster.wait_converged()
+    cluster.partition(n3)
+    run(n1, "INCRBY count 3; HINCRBY hash f 3")
+    run(n3, "DEL count hash")
+    wait_until(lambda: n1.cli("switch-mode", "--default", "--mode=cp", "--without=n3"))
+    heal_and_wait_for_report(cluster)
+    n1.cli("keyspace", "merge-orphans", "--default")
+    assert_equal(run(n1, "GET count; HGET hash f"), ["3", "3"])
 
 
 @cluster_case(["before", "after"], on=AP_IN_CP)

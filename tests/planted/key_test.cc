@@ -84,6 +84,7 @@ TEST_CASE("mutants: every broken rule of an engine that stores keys is caught") 
       {&senders_totals_dropped, ap::test::renewal_follows_expiry_in_batch},
       {&empty_key_split, ap::test::split_command_empties_key},
       {&renewed_key_stays_due, ap::test::expiry_follows_renewed_keys},
+      {&extended_key_detached, ap::test::keep_alive_follows_extended_key},
       {&expiry_always_final, ap::test::write_follows_missed_renewal},
       {&stale_write_kept, [] { return late_writes_return(ap::test::WayBack::kOldCopy, 0); }}};
   std::size_t position = 0;

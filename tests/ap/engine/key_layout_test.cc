@@ -186,6 +186,20 @@ TEST_CASE_FIXTURE(KeyLayout,
   CHECK(status_in_ledgers(world, removal) == WriteFate::kExpired);
 }
 
+TEST_CASE_FIXTURE(KeyLayout, "ap keys: concurrent pops stay listed after their collection") {
+  EngineWorld world(3);
+  redis(world, 0, "rpush k a b c");
+  world.run(20);
+  world.cut({{0, 1}, {2}});
+  const Dot pop = world.get(2, redis_txn("lpop k 2")).write_id;
+  world.run(20);
+  redis(world, 0, "lpop k 2");
+  redis(world, 2, "del k");
+  world.heal();
+  world.run(10 * kSecondTicks);
+  CHECK(status_in_ledgers(world, pop) == WriteFate::kMerged);
+}
+
 TEST_CASE_FIXTURE(KeyLayout, "ap keys: the TTL of a losing string does not keep the key counted") {
   EngineWorld world(3);
   world.cut({{0, 1}, {2}});
@@ -226,6 +240,10 @@ TEST_CASE_FIXTURE(KeyLayout, "ap keys: a merge and its expiry are replayed toget
   CHECK(split_command_empties_key() == "");
   CHECK(crash_follows_expiry_in_merge() == "");
   CHECK(renewal_follows_expiry_in_batch() == "");
+}
+
+TEST_CASE_FIXTURE(KeyLayout, "ap keys: a key that has followed its lease stays attached") {
+  CHECK(keep_alive_follows_extended_key() == "");
 }
 
 TEST_CASE_FIXTURE(KeyLayout, "ap keys: renewed keys do not delay the expiry of another one") {

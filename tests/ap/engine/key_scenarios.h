@@ -60,6 +60,27 @@ inline std::string expiry_follows_renewed_keys() {
   return world.status(1).keys == kRenewed ? "" : "the expired key is still stored";
 }
 
+// Node 0 learns of an attached key after its last keep-alive, and extends it. Node 1 then expires
+// the lease.
+inline std::string keep_alive_follows_extended_key() {
+  EngineWorld world(3);
+  world.get(0, LeaseGrantRequest{.ttl = 6, .id = 7});
+  world.run(20);
+  world.cut({{0}, {1, 2}});
+  world.get(1, PutRequest{.key = "k", .value = "v", .lease = 7});
+  world.run(4 * kSecondTicks);
+  world.get(0, LeaseKeepAliveRequest{7});
+  world.heal();
+  world.cut({{0, 2}, {1}});
+  world.run(4 * kSecondTicks);
+  world.heal();
+  world.run(kSecondTicks);
+  if (redis(world, 0, "get k") != "v") return "the key has not followed its lease";
+  world.get(0, LeaseKeepAliveRequest{7});
+  world.run(3 * kSecondTicks);
+  return redis(world, 1, "get k") == "v" ? "" : "the keep-alive has missed the key";
+}
+
 // An increment of node 0 reaches node 1 just after the deadline of a concurrent TTL. Node 1
 // therefore writes the expiry during the merge. It then crashes after each record of its WAL.
 inline std::string crash_follows_expiry_in_merge() {
