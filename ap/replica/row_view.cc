@@ -46,7 +46,12 @@ Cell ttl_row_of(const StoredKey& key) {
   Cell row;
   const KeyRegister& own = key.cells().get(kOwnCell).reg;
   const bool is_string = own.is_shown(key.head().visible());
-  if (key.head().ttls().empty() || !KeyView(key.head(), key.cells()).exists()) return row;
+  if (key.head().ttls().empty() && !key.head().has_expiry()) return row;
+  const bool exists = KeyView(key.head(), key.cells()).exists();
+  if (!exists && !is_element(key.name()) && is_expiring(key.head())) {
+    row.siblings.take({Hiders(key.head()).last, std::nullopt});
+  }
+  if (!exists) return row;
   for (const KeyTtl& ttl : key.head().ttls()) {
     if (ttl.is_unverified_expiry()) continue;
     const bool applies = !is_string || !own.origin || ttl.string == own.origin;
