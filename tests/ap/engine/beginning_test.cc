@@ -87,7 +87,9 @@ TEST_CASE("beginning: a node that starts on it knows when its keys end") {
   MemoryBase base;
   begin(base, kEnding);
   Table table(base);
-  Replica replica({}, table);
+  ReplicaOptions options;
+  options.node = {3};
+  Replica replica(options, table);
   replica.recover({});
   const auto due = [&](std::int64_t ms) {
     return replica.stores_keys() ? replica.key_store().schedule().due(ms, 10)
