@@ -179,8 +179,10 @@ int restore_command(Cli& cli) {
     return kExitNotFound;
   }
   const Conflict& lost = found->second;
-  const auto twin =
-      std::find_if(found, end, [&](const auto& other) { return other.second.epoch != lost.epoch; });
+  const auto twin = std::find_if(found, end, [&](const auto& entry) {
+    const Conflict& other = entry.second;
+    return other.keyspace != lost.keyspace || key_of_row(other.key) != key_of_row(lost.key);
+  });
   if (twin != end) {
     return cli.usage("this write ID exists in several keyspaces, for the keys " +
                      row_text(lost.key) + " and " + row_text(twin->second.key) +

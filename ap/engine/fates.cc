@@ -65,10 +65,9 @@ bool FatesSearch::read_cells(const Replica& replica, const Table& table) {
       next_key_ = key.name();
       return false;
     }
-    each_fate(key, [&](const Dot& dot, WriteFate fate) {
+    each_fate(key, replica.books().log(), [&](const Dot& dot, WriteFate fate) {
       ++count;
-      const bool has_lost_element = key.cells().has_elements() && replica.books().log().lists(dot);
-      note(dot, has_lost_element && fate == WriteFate::kSurvived ? WriteFate::kLost : fate);
+      note(dot, fate);
     });
     return true;
   });

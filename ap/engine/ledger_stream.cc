@@ -54,7 +54,7 @@ LedgerStream::LedgerStream(Books& books, const Table& table, const Names& names,
   });
   const auto add_key = [&](const StoredKey& key) {
     std::set<std::pair<WriteFate, Dot>> writes;  // one can be in many cells
-    each_fate(key, [&](const Dot& dot, WriteFate fate) { writes.emplace(fate, dot); });
+    each_fate(key, books.log(), [&](const Dot& dot, WriteFate fate) { writes.emplace(fate, dot); });
     for (const auto& [fate, dot] : writes) {
       if (books.fate(dot) != fate) into(fate)(dot);  // the others are added below
     }

@@ -35,17 +35,23 @@ void note_loser(Books& books, const StoredKey& key, ByteView element, const KeyR
 
 }  // namespace
 
-void each_fate(const StoredKey& key, const std::function<void(const Dot&, WriteFate)>& visit) {
+void each_fate(const StoredKey& key, const ConflictLog& log,
+               const std::function<void(const Dot&, WriteFate)>& visit) {
   const DotSpans visible = key.head().visible();
   const auto all = [](const CellSummary& /*summary*/) { return true; };
   key.cells().scan({}, all, [&](ByteView element, const KeyCell& cell) {
     SlicedTask::count_work();
+    const auto visit_held = [&](const Dot& write, WriteFate fate) {
+      if (fate != WriteFate::kSurvived || element == kOwnCell || !log.lists(write)) {
+        visit(write, fate);
+      }
+    };
     const auto visit_write = [&](const Dot& write, WriteFate if_visible) {
-      visit(write, visible.contains(write) ? if_visible : fate_of_hidden(key.head(), write));
+      visit_held(write, visible.contains(write) ? if_visible : fate_of_hidden(key.head(), write));
     };
     const bool merges = element.starts_with(static_cast<char>(DataType::kRegister));
     const WriteFate held = merges ? WriteFate::kMerged : WriteFate::kSurvived;
-    if (cell.reg.deletes) visit(cell.reg.tag.dot, held);
+    if (cell.reg.deletes) visit_held(cell.reg.tag.dot, held);
     if (cell.reg.is_value()) visit_write(cell.reg.tag.dot, held);
     for (const KeySlot& slot : cell.slots) {
       slot.is_removed() ? visit(slot.dot(), WriteFate::kMerged)

@@ -15,8 +15,10 @@
 
 namespace capstan::ap {
 
-// The writes that the stored cells of a key hold.
-void each_fate(const StoredKey& key, const std::function<void(const Dot&, WriteFate)>& visit);
+// The writes that the stored cells of a key hold. A write of elements has not survived if `log`
+// lists one of them.
+void each_fate(const StoredKey& key, const ConflictLog& log,
+               const std::function<void(const Dot&, WriteFate)>& visit);
 
 // Enters a write that leaves no register to tell its status, such as an EXPIRE or an increment.
 void note_write(Books& books, const Dot& write, const KeyState& delta);
