@@ -19,8 +19,7 @@ void KeySeeder::flush() {
 }
 
 ReplicatedKey KeySeeder::open(const std::string& key) {
-  constexpr std::size_t kEditBytesMax = std::size_t{16} << 10;
-  if (edit_ && (edit_->name() != key || edit_bytes_ > kEditBytesMax)) flush();
+  if (edit_ && edit_->name() != key) flush();
   if (!edit_) edit_.emplace(keys_, key, KeyEdit::Cause{KeyEdit::Source::kSnapshot});
   return edit_->key().rules();
 }
@@ -44,6 +43,7 @@ void KeySeeder::retire(const LwwTag& tag, const std::string& collection) {
 void KeySeeder::seed(const Actor& origin, const std::string& row,
                      std::optional<std::string> value) {
   constexpr Stamp kEarliestStamp{2};
+  constexpr std::size_t kEditBytesMax = std::size_t{16} << 10;
   const LwwTag tag{kEarliestStamp, {origin, {1}}};
   if (is_expiry(row)) {
     const std::string key = row.substr(expiry_set().size());
@@ -62,6 +62,7 @@ void KeySeeder::seed(const Actor& origin, const std::string& row,
   const std::size_t bytes = row.size() + (value ? value->size() : 0);
   open(place.key).seed(tag, place.element, std::move(value));
   edit_bytes_ += bytes;
+  if (edit_bytes_ > kEditBytesMax) flush();
 }
 
 }  // namespace capstan::ap
