@@ -1,6 +1,8 @@
 // Directed histories of engines that store whole keys. Each returns its first wrong read.
 #pragma once
 
+#include <doctest/doctest.h>
+
 #include <cstddef>
 #include <string>
 
