@@ -103,7 +103,7 @@ TEST_CASE("beginning: a node that starts on it knows when its keys end") {
   const auto exists = [&] { return store->has("a") && !data::has_ended(*store, "a"); };
   CHECK(!exists());
   CHECK(data::moment_of(*store, "s") == 7'000);
-  store->put("a", "2");  // anew: it was not given to this
+  store->put("a", "2");  // the new value has no TTL
   CHECK(exists());
 }
 
