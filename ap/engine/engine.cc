@@ -544,8 +544,9 @@ Engine::Fingerprint Engine::fingerprint() const {
   const Replica& replica = state_->replica;
   // No vector covers the writes that this actor owes.
   const Actor actor = replica.owes_writes() ? replica.actor() : Actor();
-  // The digest of a converting replica has the rows that remain.
-  const std::uint64_t progress = replica.is_converting() ? replica.converted_rows() << 32 : 0;
+  // The digest has the rows that remain to be converted, and the merged parts of a key.
+  const std::uint64_t progress = (replica.is_converting() ? replica.converted_rows() << 32 : 0) +
+                                 (replica.key_store().partial_merges().progress() << 16);
   return {.vector = replica.vector(),
           .digest = replica.digest(),
           .ahead_hash = replica.ahead_hash() + actor.node.value + actor.incarnation + progress,

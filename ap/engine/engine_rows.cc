@@ -118,7 +118,8 @@ bool Engine::evict_rows(const StoredRows& rows, const VersionVector& taken_along
                         const VersionVector& orphans, bool deletes) {
   State& s = *state_;
   s.jobs.finish();
-  if (s.stop != State::Stop::kNo || !s.disk.deletes_allowed() || s.access.refusal(true)) {
+  if (s.stop != State::Stop::kNo || !s.disk.deletes_allowed() || s.access.refusal(true) ||
+      s.replica.has_partial_merge()) {
     return false;
   }
   std::size_t recorded = 0;

@@ -72,7 +72,9 @@ Result<ImportSource> ImportSource::open(const BaseView& store, const std::option
     if (std::ranges::any_of(key.head().writers(), is_missing) &&
         (owner.empty() || !has_moved || !has_moved(owner))) {
       source.rows_[bucket_of(name)].push_back(name);
-      source.bytes_[bucket_of(name)] += name.size() + bytes_of(whole_key(key.head(), key.cells()));
+      source.bytes_[bucket_of(name)] +=
+          name.size() +
+          bytes_of(KeyCursor{true}.read(key.head(), key.cells(), {}, kSyncSliceBytes));
     }
     return true;
   });
@@ -200,11 +202,9 @@ Status ImportSource::each_request(std::uint64_t session, const Send& send,
         for (KeyCursor cursor{true}; keys_read;) {
           CellState& item = slice.cells.emplace_back();
           item.key = row;
-          item.state =
-              std::make_shared<KeyState>(cursor.read(head, key->cells(), {}, slice_bytes - bytes));
-          item.continues = cursor.next.has_value();
+          item.state = std::make_shared<KeyState>(cursor.read(head, key->cells(), {}, slice_bytes));
           bytes += bytes_of(item);
-          if (!item.continues) break;
+          if (!item.state->continues()) break;
           if (!flush(bucket, true)) return {};
         }
         if (!keys_read) return keys_read;

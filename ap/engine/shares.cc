@@ -44,6 +44,7 @@ void Shares::want(const Want& want) {
 
 void Shares::receive(MemberId from, const Want& want) {
   if (!replica_.knows_itself() || members_.standing() != Standing::kMember) return;
+  if (replica_.key_store().partial_merges().has(want.key)) return;  // the peer asks again
   Executed done;
   OpenStore open(replica_, table_, done);
   ClientStore& store = *open;

@@ -21,6 +21,12 @@ CAPSTAN_KEY_MUTANT(stale_write_kept);
 CAPSTAN_KEY_MUTANT(empty_key_split);
 CAPSTAN_KEY_MUTANT(renewed_key_stays_due);
 CAPSTAN_KEY_MUTANT(extended_key_detached);
+CAPSTAN_KEY_MUTANT(hidden_register_hides_key);
+CAPSTAN_KEY_MUTANT(new_head_unannounced);
+// Parts of a large key (ap/replica/partial_merges.h)
+CAPSTAN_KEY_MUTANT(last_part_precedes_checkpoint);
+CAPSTAN_KEY_MUTANT(partial_merge_forgotten);
+CAPSTAN_KEY_MUTANT(stale_part_forgotten);
 // Conversion (ap/replica/conversion.h)
 CAPSTAN_KEY_MUTANT(mark_converted_to_delete);
 CAPSTAN_KEY_MUTANT(seal_unconverted);

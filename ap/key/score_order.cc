@@ -13,9 +13,11 @@ constexpr char kMemberInitial = static_cast<char>(DataType::kSortedSet);
 // A set keeps its tree until it is half as large.
 constexpr std::size_t kTreeMembersMin = 64;
 
+// A renewal can show a member before the part with its value has been merged. The tree omits it.
 std::optional<std::string> sort_key_of(ByteView element, const KeyCell& cell,
                                        const DotSpans& visible) {
   if (!element.starts_with(kMemberInitial) || !cell.exists(visible)) return std::nullopt;
+  if (cell.reg.is_shown(visible) && !cell.reg.value) return std::nullopt;
   std::string buffer;
   const std::string text(text_of(cell, element, visible, buffer));
   return order_name({}, score_of(text).value_or(0), element.substr(1));
@@ -33,9 +35,8 @@ std::vector<std::string> sort_keys_of(const KeyPages& cells, const DotSpans& vis
   std::vector<std::string> keys;
   cells.each({&kMemberInitial, 1}, visible, [&](ByteView element, const KeyCell& cell) {
     std::optional<std::string> key = sort_key_of(element, cell, visible);
-    if (!key) return false;
-    keys.push_back(*std::move(key));
-    return true;
+    if (key) keys.push_back(*std::move(key));
+    return element.starts_with(kMemberInitial);
   });
   std::ranges::sort(keys);
   return keys;
@@ -72,9 +73,8 @@ void ScoreOrder::update(Table& table, StoredKey& key, StoredHead stored) {
         {&kMemberInitial, 1},
         [&](const CellSummary& some) { return some.live.intersects(changed); },
         [&](ByteView element, const KeyCell& cell) {
-          if (!old.contains(element)) {
-            old.emplace(element, sort_key_of(element, cell, indexed));
-          }
+          std::optional<std::string> was = sort_key_of(element, cell, indexed);
+          if (was != sort_key_of(element, cell, visible)) old.emplace(element, std::move(was));
           return true;
         });
   }

@@ -291,7 +291,7 @@ void RowConversion::merged(const StoredKey& key, const KeyArrival& arrival) {
   }
   const std::optional<std::string> granted = converted_grant(key);
   const auto is_grant = [](const auto& cell) { return cell.second.reg.is_value(); };
-  if (granted && std::ranges::any_of(arrival.state.cells, is_grant)) {
+  if (granted && (arrival.state.part || std::ranges::any_of(arrival.state.cells, is_grant))) {
     publish_later(key.name(), *granted);
   }
 }

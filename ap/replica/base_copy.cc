@@ -32,7 +32,11 @@ std::optional<BaseCopy> BaseCopy::open(std::unique_ptr<BaseView> view, ClusterVe
     half_merged = key == kStageName && !state->ahead.empty();
     return false;
   });
-  if (!staged || half_merged) return std::nullopt;
+  const Status partial = view->scan(Space::kMeta, kPartialMergePrefix, [&](ByteView key, ByteView) {
+    half_merged = half_merged || key.starts_with(kPartialMergePrefix);
+    return false;
+  });
+  if (!staged || !partial || half_merged) return std::nullopt;
   const bool lists_keys = version >= ClusterVersion::k4 && !mutants::deleted_keys_unsent;
   const Result<DeletedKeys> deleted =
       lists_keys ? CollectedDeletes::list_of(*view) : DeletedKeys(state->forgotten);

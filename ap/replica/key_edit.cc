@@ -1,10 +1,12 @@
 #include "ap/replica/key_edit.h"
 
 #include <algorithm>
-#include <map>
+#include <set>
 
+#include "ap/key/mutants.h"
 #include "ap/key/row_place.h"
 #include "ap/replica/key_ledger.h"
+#include "core/util/sliced_task.h"
 #include "datatypes/databases.h"
 
 namespace capstan::ap {
@@ -81,6 +83,8 @@ KeyEdit::KeyEdit(KeyStore& store, ByteView key, Cause cause)
       visible_(key_->head().visible()),
       entry_(Entry::of(*key_, visible_)),
       had_garbage_(key_->notes().has_garbage()) {
+  CAPSTAN_ASSERT(cause.before != nullptr || !store.partial_.has(key) || store.journal_.replaying());
+  if (cause.before != nullptr) last_read_ = cause.before->visible();
   if (has_unverified_expiry(key_->head())) retained_ = key_->head().retained();
   if (!is_announced() || !store_.cells_.key_events().wanted()) return;
   announced_visible_ = visible_;
@@ -97,7 +101,7 @@ void KeyEdit::note() {
   if (replaced.empty() && !announces) return;
   const DotSpans visible = key_->head().visible();
   if (announces) announce(replaced, visible);
-  KeyLedger ledger(store_.cells_.books(), *key_, visible_, visible, store_.causal_.node());
+  KeyLedger ledger(store_.cells_.books(), *key_, last_read(), visible, store_.causal_.node());
   for (KeyPages::Replaced& old : replaced) {
     const KeyCell& cell = key_->cells().get(old.element);
     if (key_->notes().has_score_tree) order_.replaced(old, visible_);
@@ -139,7 +143,7 @@ void KeyEdit::announce(std::span<const KeyPages::Replaced> replaced, const DotSp
     size = size + (old.cell.exists(visible) ? 1 : 0) -
            (cells.get(old.element).exists(visible) ? 1 : 0);
   }
-  const bool is_removed = std::exchange(announced_elements_, elements) > 0 && size == 0;
+  const std::uint64_t old_size = std::exchange(announced_elements_, elements);
   if (is_element(key_->name())) {
     const bool is_marker = key_->name().starts_with(marker_keys()) && !replaced.empty();
     if (is_marker && cells.get(replaced.back().element).exists(visible)) {
@@ -147,8 +151,11 @@ void KeyEdit::announce(std::span<const KeyPages::Replaced> replaced, const DotSp
     }
     return;
   }
-  if (is_removed)
+  if (size > 0 && !key_mutants::new_head_unannounced) {
+    announce_head(replaced, before, visible, old_size);
+  } else if (size == 0 && old_size > 0) {
     events.removed(key_->name(), cause_.is_expiry || !key_->head().cleared().covers(seen_));
+  }
   for (const auto& [element, was] : replaced) {
     const KeyCell& is = cells.get(element);
     if (element == kOwnCell || !is_rewritten(was, visible, is, visible)) continue;
@@ -158,13 +165,47 @@ void KeyEdit::announce(std::span<const KeyPages::Replaced> replaced, const DotSp
   }
 }
 
+// Announces the stored elements that a new head shows or hides, if some element remains. The shown
+// ones come first, so that no event finds the collection empty.
+void KeyEdit::announce_head(std::span<const KeyPages::Replaced> replaced, const DotSpans& before,
+                            const DotSpans& visible, std::uint64_t size) {
+  DotSpans changed = before.without(visible);
+  for (const DotSpan& span : visible.without(before)) {
+    changed.add({span.actor, span.after, std::min(span.last, seen_.of(span.actor))});
+  }
+  if (changed.empty()) return;
+  std::set<ByteView> is_replaced;
+  for (const KeyPages::Replaced& old : replaced) is_replaced.insert(old.element);
+  for (const bool shows : {true, false}) {
+    const auto announce_cell = [&](ByteView element, const KeyCell& cell) {
+      SlicedTask::count_work();
+      if (element == kOwnCell || cell.exists(visible) != shows ||
+          !is_rewritten(cell, before, cell, visible)) {
+        return;
+      }
+      const bool existed = cell.exists(before);
+      size = size + (shows ? 1 : 0) - (existed ? 1 : 0);
+      store_.cells_.key_events().changed(row_at(key_->name(), element), existed,
+                                         how_of(existed ? cell : KeyCell(), cell, visible, false),
+                                         size);
+    };
+    for (const KeyPages::Replaced& old : replaced) announce_cell(old.element, old.cell);
+    key_->cells().scan(
+        {}, [&](const CellSummary& some) { return some.live.intersects(changed); },
+        [&](ByteView element, const KeyCell& cell) {
+          if (!is_replaced.contains(element)) announce_cell(element, cell);
+          return true;
+        });
+  }
+}
+
 void KeyEdit::update_string(const DotSpans& visible, Revision revision) {
   KeyNotes& notes = key_->notes();
   if (!own_ && notes.version == 0 && !key_->cells().get(kOwnCell).exists(visible)) return;
   const KeyCell& is = key_->cells().get(kOwnCell);
   const KeyCell& was = own_ ? *own_ : is;
   const bool existed = notes.version > 0, exists = is.exists(visible);
-  if (existed == exists && (!exists || !is_rewritten(was, visible_, is, visible))) return;
+  if (existed == exists && (!exists || !is_rewritten(was, last_read(), is, visible))) return;
   const KeyNotes old = notes;
   notes.create = existed ? old.create : revision;
   notes.mod = revision;
@@ -172,8 +213,9 @@ void KeyEdit::update_string(const DotSpans& visible, Revision revision) {
   store_.cells_.note_changed(key_->name(), kOwnCell);
   if (!is_announced()) return;
   std::string old_text, new_text;
-  const Changes::Version before{existed ? text_of(was, kOwnCell, visible_, old_text) : ByteView(),
-                                old.create, old.mod, old.version};
+  const Changes::Version before{
+      existed ? text_of(was, kOwnCell, last_read(), old_text) : ByteView(), old.create, old.mod,
+      old.version};
   const Changes::Version after{exists ? text_of(is, kOwnCell, visible, new_text) : ByteView(),
                                notes.create, notes.mod, notes.version};
   store_.journal_.changes().add_versions(revision, key_->name(), existed ? &before : nullptr,
@@ -265,14 +307,16 @@ void KeyEdit::commit() {
   }
   // Upkeep is not logged, so it must not take a revision.
   const bool is_replicated =
-      !key.head().is_covered_by(seen_) ||
+      !key.head().is_covered_by(seen_) || cause_.before != nullptr ||
       (cause_.source != Source::kUpkeep && (has_changed_cells_ || visible != visible_));
   if (!store_.is_trial_ && cause_.source == Source::kConversion) {
     count_converted(visible);
   } else if (!store_.is_trial_) {
     const Entry now = Entry::of(key, visible);
-    store_.cells_.snapshots().before_change(bucket_, key, seen_, is_replicated);
-    if (is_replicated) {
+    store_.cells_.snapshots().before_change(bucket_, key, seen_, is_replicated || cause_.continues);
+    if (cause_.continues) {
+      key.notes().changed = next(store_.cells_.revision());
+    } else if (is_replicated) {
       key.notes().changed = store_.cells_.next_revision();
       update_string(visible, key.notes().changed);
     }

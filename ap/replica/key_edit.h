@@ -36,6 +36,9 @@ class KeyEdit {
     Source source;
     bool is_expiry = false;
     const VersionVector* saw = nullptr;  // by the sender; null for all that is here
+    // For a merge in parts (ap/replica/partial_merges.h). Only its last part takes a revision.
+    bool continues = false;
+    const KeyHead* before = nullptr;  // the head before the first part, from the second part on
   };
 
   KeyEdit(KeyStore& store, ByteView key, Cause cause);
@@ -64,8 +67,11 @@ class KeyEdit {
     static Entry of(const StoredKey& key, const DotSpans& visible);
   };
 
+  const DotSpans& last_read() const { return last_read_ ? *last_read_ : visible_; }
   bool is_announced() const;
   void announce(std::span<const KeyPages::Replaced> replaced, const DotSpans& visible);
+  void announce_head(std::span<const KeyPages::Replaced> replaced, const DotSpans& before,
+                     const DotSpans& visible, std::uint64_t size);
   void update_string(const DotSpans& visible, Revision revision);
   void update_index();
   void update_totals(const Entry& now);
@@ -80,7 +86,8 @@ class KeyEdit {
   // The stored state.
   const VersionVector seen_;
   const DotSpans visible_;
-  std::optional<DotSpans> retained_;  // if it differs from visible_
+  std::optional<DotSpans> retained_;   // if it differs from visible_
+  std::optional<DotSpans> last_read_;  // what was visible before the first part of a merge
   const Entry entry_;
   const bool had_garbage_;
   std::optional<KeyCell> own_;  // if it has changed

@@ -176,10 +176,11 @@ void KeyEditor::publish(KeyEdit& edit, std::span<const std::string> elements, bo
                            tag.stamp, is_expiry);
 }
 
-void KeyEditor::log_durably(const StoredKey& key, const KeyLoss& loss, std::int64_t deadline) {
+void KeyEditor::log_durably(const StoredKey& key, const DotSpans& visible, const KeyLoss& loss,
+                            std::int64_t deadline) {
   ConflictLog& log = cells_.books().log();
   const std::uint64_t before = log.total();
-  log_loss(cells_.books(), key, loss, deadline);
+  log_loss(cells_.books(), key, visible, loss, deadline);
   if (log.total() == before || journal_.replaying()) return;
   std::optional<Loss> entry = log.find(log.total());
   if (entry && entry->bodies_kept) journal_.log_mark(mark_conflicts({*std::move(entry)}));

@@ -58,7 +58,11 @@ class KeyEditor {
   // Publishes a write that the caller has made under the next dot. The edit must not be committed.
   void publish(KeyEdit& edit, std::span<const std::string> elements, bool is_expiry);
   // Lists a loss that WAL replay would not find again.
-  void log_durably(const StoredKey& key, const KeyLoss& loss, std::int64_t deadline = 0);
+  void log_durably(const StoredKey& key, const KeyLoss& loss, std::int64_t deadline = 0) {
+    log_durably(key, key.head().visible(), loss, deadline);
+  }
+  void log_durably(const StoredKey& key, const DotSpans& visible, const KeyLoss& loss,
+                   std::int64_t deadline = 0);
 
   // Null during a trial run or WAL replay.
   KeyObserver* observer() const {

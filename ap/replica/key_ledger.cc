@@ -2,8 +2,10 @@
 
 #include <algorithm>
 
+#include "ap/key/mutants.h"
 #include "ap/key/row_place.h"
 #include "ap/replica/unstamped_deletes.h"
+#include "core/util/concat.h"
 #include "core/util/sliced_task.h"
 #include "datatypes/counter_text.h"
 #include "datatypes/data_removals.h"
@@ -75,12 +77,15 @@ void note_arrived_losers(Books& books, const StoredKey& key, const KeyArrival& a
   }
 }
 
-std::string hidden_registers_of(ByteView key) { return expiry_name(collections_from(key) + '\0'); }
+std::string hidden_register_of(ByteView key, ByteView element) {
+  const std::string name = expiry_name(collections_from(key) + '\0');
+  return key_mutants::hidden_register_hides_key ? name : concat(name, element);
+}
 
-void log_loss(Books& books, const StoredKey& key, const KeyLoss& loss, std::int64_t deadline) {
+void log_loss(Books& books, const StoredKey& key, const DotSpans& visible, const KeyLoss& loss,
+              std::int64_t deadline) {
   const std::string row = row_at(key.name(), loss.element);
   const KeyCell& now = key.cells().get(loss.element);
-  const DotSpans visible = key.head().visible();
   Cell winner;
   std::string buffer;
   winner.tag = now.reg.tag.dot == loss.dot ? LwwTag() : now.reg.tag;
@@ -98,10 +103,6 @@ void log_loss(Books& books, const StoredKey& key, const KeyLoss& loss, std::int6
     if (loss.origin && ttl.string == loss.origin) deadline = std::max(deadline, ttl.deadline);
   }
   books.lost(row, loser, winner, deadline == KeyTtl::kNoDeadline ? 0 : deadline);
-}
-
-KeyLedger::~KeyLedger() {
-  if (latest_hidden_.dot) books_.hidden_collected(hidden_registers_of(key_.name()), latest_hidden_);
 }
 
 void KeyLedger::note_hidden(const Dot& write) {
@@ -178,7 +179,7 @@ Stamp KeyLedger::collected(const KeyPages::Replaced& old, const KeyCell& cell) {
     books_.collected(row_at(key_.name(), old.element), reg.tag);
   } else {
     note_hidden(reg.tag.dot);
-    latest_hidden_ = std::max(latest_hidden_, reg.tag);
+    books_.hidden_collected(hidden_register_of(key_.name(), old.element), reg.tag);
   }
   return reg.tag.stamp;
 }

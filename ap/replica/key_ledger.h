@@ -26,13 +26,14 @@ void note_write(Books& books, const Dot& write, const KeyState& delta);
 // Enters the arrived registers that have lost in the merge. Its losses must be listed first.
 void note_arrived_losers(Books& books, const StoredKey& key, const KeyArrival& arrival);
 
-// The entry of ap/replica/collected_deletes.h for the hidden registers of a key. They have won over
-// earlier concurrent writes, as tombstones do.
-std::string hidden_registers_of(ByteView key);
+// The entry of ap/replica/collected_deletes.h for the hidden register of an element. That register
+// has won over earlier concurrent writes, as a tombstone does.
+std::string hidden_register_of(ByteView key, ByteView element);
 
-// Lists a write that has lost. `key` is the result of the merge. A lost string has the TTL that
-// it has there, or else `deadline`.
-void log_loss(Books& books, const StoredKey& key, const KeyLoss& loss, std::int64_t deadline = 0);
+// Lists a write that has lost. `key` and `visible` are the result of the merge. A lost string has
+// the TTL that it has there, or else `deadline`.
+void log_loss(Books& books, const StoredKey& key, const DotSpans& visible, const KeyLoss& loss,
+              std::int64_t deadline = 0);
 
 // The arguments must outlive the object. `before` and `now` are the visible writes.
 class KeyLedger {
@@ -40,9 +41,6 @@ class KeyLedger {
   KeyLedger(Books& books, const StoredKey& key, const DotSpans& before, const DotSpans& now,
             NodeId node)
       : books_(books), key_(key), before_(before), now_(now), node_(node) {}
-  ~KeyLedger();
-  KeyLedger(const KeyLedger&) = delete;
-  KeyLedger& operator=(const KeyLedger&) = delete;
 
   // `saw` is what the writer or the sender had seen, or null for everything.
   void replaced(const KeyPages::Replaced& old, const KeyCell& cell, const VersionVector* saw,
@@ -57,7 +55,6 @@ class KeyLedger {
   const StoredKey& key_;
   const DotSpans &before_, &now_;
   NodeId node_;
-  LwwTag latest_hidden_;  // of the collected registers
 };
 
 }  // namespace capstan::ap

@@ -45,6 +45,7 @@ bool KeyMerger::accepts(const Delta& delta) {
     const Bucket bucket = bucket_of(update.key);
     const Dot write{delta.origin, update.sequence};
     if (causal_.context(bucket).covers(write)) continue;
+    if (keys_.partial_merges().has(update.key)) return false;
     if (update.state->head.writer(write.actor).converted == write.sequence) return false;
     if (!update.state->head.may_need_parts(write) || !keys_.may_refuse(update.key)) continue;
     VersionVector they_saw =
@@ -63,7 +64,7 @@ bool KeyMerger::accepts(const std::vector<SyncSlice>& parts, bool is_staged) {
   for (const SyncSlice& part : parts) {
     for (const CellState& item : part.cells) {
       if (keys_.holds(item.key) != (item.state != nullptr)) return false;
-      if (!item.state || item.continues) continue;
+      if (!item.state) continue;
       const Bucket bucket = bucket_of(item.key);
       const VersionVector we_saw = causal_.context(bucket).vector();
       if (we_saw.covers(item.state->head.seen()) || keys_.read(item.key)->is_empty()) continue;
@@ -108,20 +109,13 @@ void KeyMerger::merge(const Delta& delta, const Update& update) {
   causal_.clock().observe(update.stamp);
   note_write(cells_.books(), write, *update.state);
   KeyEdit edit(keys_, update.key, {KeyEdit::Source::kDelta, update.ends, &they_saw});
-  join(edit, {*update.state, they_saw, we_saw});
+  join(edit, {*update.state, they_saw, we_saw}, keys_.clock());
 }
 
 void KeyMerger::merge(const CellState& item, const SyncSlice& slice, const VersionVector& sender,
                       const DeletedKeys* deleted) {
   causal_.clock().observe(item.stamp);
-  if (!partial_ && !item.continues) {
-    return merge_item(item.key, *item.state, slice, sender, deleted);
-  }
-  if (!partial_) partial_ = {item.state->head, {}, item.state->is_whole};
-  for (const auto& [element, cell] : item.state->cells) partial_->cells.set(element, cell);
-  if (!item.continues) {
-    merge_item(item.key, *std::exchange(partial_, std::nullopt), slice, sender, deleted);
-  }
+  merge_item(item.key, *item.state, slice, sender, deleted);
 }
 
 void KeyMerger::merge_absent(const std::string& key, const SyncSlice& slice,
@@ -134,30 +128,45 @@ void KeyMerger::merge_item(const std::string& key, const KeyState& state, const 
                            const VersionVector& sender, const DeletedKeys* deleted) {
   const Bucket bucket = bucket_of(key);
   const VersionVector we_saw = causal_.context(bucket).vector();
-  if (!(slice.full && state.is_whole) && we_saw.covers(state.head.seen())) return;
+  PartialMerges& partial = keys_.partial_merges();
+  const PartialMerges::Merge* begun = partial.find(key, state, slice);
+  if (begun == nullptr && !(slice.full && state.is_whole) && we_saw.covers(state.head.seen())) {
+    return;
+  }
+  const KeyHead* before = begun != nullptr ? &begun->before : nullptr;
+  const KeyClock clock = begun != nullptr ? begun->clock : keys_.clock();
   const VersionVector they_saw = BucketContext{sender, find_ahead(slice.ahead, bucket)}.vector();
-  KeyEdit edit(keys_, key, {KeyEdit::Source::kSlice, false, &they_saw});
-  const ReplicatedKey::Arrival arrival{state, they_saw, we_saw};
+  KeyEdit edit(keys_, key, {KeyEdit::Source::kSlice, false, &they_saw, state.continues(), before});
+  const ReplicatedKey::Arrival arrival{state, they_saw, we_saw, before};
+  if (state.continues() && begun == nullptr) {
+    partial.begin(key, state, slice, edit.key().head(), clock);
+  }
   if (!journal_.replaying()) stale_.find(edit.key(), arrival, slice, deleted);
-  join(edit, arrival);
+  join(edit, arrival, clock);
+  if (state.continues()) {
+    partial.add_part(key, stale_.take_found());
+  } else if (begun != nullptr) {
+    const std::string found = partial.end(key);
+    if (!journal_.replaying() && !key_mutants::stale_part_forgotten) stale_.add_found(key, found);
+  }
 }
 
-void KeyMerger::join(KeyEdit& edit, const ReplicatedKey::Arrival& arrival) {
+void KeyMerger::join(KeyEdit& edit, const ReplicatedKey::Arrival& arrival, KeyClock clock) {
   StoredKey& key = edit.key();
   SlicedTask::count_work(1 + arrival.state.cells.size());
   if (is_lease(key.name()) && !journal_.replaying() &&
       !arrival.they_saw.covers(key.head().seen())) {
     merged_leases_.emplace(key.name());
   }
-  keys_.note_merge(key, arrival);
+  if (arrival.before == nullptr) keys_.note_merge(key, arrival);
   ReplicatedKey::Receipt receipt;
   if (journal_.replaying()) {
     receipt.losses = key.rules().join(arrival);
   } else {
     const Dot dot{causal_.actor(), {causal_.head().value + expired_.size() + 1}};
-    receipt = key.rules().merge(arrival, dot, keys_.clock());
-    if (KeyObserver* observer = editor_.observer()) {
-      observer->merged(key, arrival, receipt.wrote ? dot : Dot(), keys_.clock());
+    receipt = key.rules().merge(arrival, dot, clock);
+    if (KeyObserver* observer = editor_.observer(); observer && !arrival.state.continues()) {
+      observer->merged(key, arrival, receipt.wrote ? dot : Dot(), clock);
     }
   }
   if (receipt.wrote) {
@@ -173,25 +182,31 @@ void KeyMerger::join(KeyEdit& edit, const ReplicatedKey::Arrival& arrival) {
       }
     }
   }
+  log_losses(key, arrival.state, receipt);
+  note_arrived_losers(cells_.books(), key, arrival);
+  edit.commit();
+}
+
+void KeyMerger::log_losses(const StoredKey& key, const KeyState& state,
+                           const ReplicatedKey::Receipt& receipt) {
+  const DotSpans visible = receipt.visible ? *receipt.visible : key.head().visible();
   for (const KeyLoss& loss : receipt.losses) {
     if (loss.cause == KeyLoss::Cause::kExpiry) {
-      editor_.log_durably(key, loss);
+      editor_.log_durably(key, visible, loss);
     } else {
-      log_loss(cells_.books(), key, loss);
+      log_loss(cells_.books(), key, visible, loss);
     }
   }
-  note_arrived_losers(cells_.books(), key, arrival);
-  log_hidden_increments(key, arrival.state);
-  edit.commit();
+  log_hidden_increments(key, state, visible);
 }
 
 // A value that is no number hides the concurrent increments. Only their writer knows that a slot
 // has its final sum, unless it has retired.
-void KeyMerger::log_hidden_increments(const StoredKey& key, const KeyState& state) {
+void KeyMerger::log_hidden_increments(const StoredKey& key, const KeyState& state,
+                                      const DotSpans& visible) {
   for (const auto& [element, theirs] : state.cells) {
     const KeyCell& cell = key.cells().get(element);
     if (cell.slots.empty() || !cell.reg.value) continue;
-    const DotSpans visible = key.head().visible();
     if (!cell.reg.is_shown(visible) || data::exact_value(*cell.reg.value, CounterKind::kFloat)) {
       continue;
     }
@@ -200,7 +215,7 @@ void KeyMerger::log_hidden_increments(const StoredKey& key, const KeyState& stat
                             (!journal_.replaying() && stability_.is_retired(slot.actor));
       const Amount sum = slot.total_at(slot.last) - slot.total_at(slot.floor(visible));
       if (!is_final || sum == 0 || slot.kind == CounterKind::kScore) continue;
-      log_loss(cells_.books(), key,
+      log_loss(cells_.books(), key, visible,
                {KeyLoss::Cause::kConcurrentWrite, element, slot.dot(), {{}, sum, slot.kind}});
     }
   }
@@ -208,7 +223,6 @@ void KeyMerger::log_hidden_increments(const StoredKey& key, const KeyState& stat
 
 // The dependencies of these writes include the whole merge, so they carry the final state.
 void KeyMerger::finish() {
-  partial_.reset();
   if (expired_.empty() && !stale_.has_found()) return;
   writer_.set_follows_merge(!key_mutants::expiry_logged_apart);
   for (const std::string& key : std::exchange(expired_, {})) {

@@ -13,7 +13,6 @@
 
 #include <cstdint>
 #include <map>
-#include <optional>
 #include <set>
 #include <string>
 #include <vector>
@@ -47,7 +46,8 @@ class KeyMerger {
 
   // The caller passes each update that the bucket has not seen, in order.
   void merge(const Delta& delta, const Update& update);
-  // `deleted` is the sender's list of a full sync, or null.
+  // `deleted` is the sender's list of a full sync, or null. An item that continues is not logged,
+  // and needs no finish(); see ap/replica/partial_merges.h.
   void merge(const CellState& item, const SyncSlice& slice, const VersionVector& sender,
              const DeletedKeys* deleted);
   // The sender of a full sync lacks the key.
@@ -64,8 +64,10 @@ class KeyMerger {
   bool refuse(const std::string& key);
   void merge_item(const std::string& key, const KeyState& state, const SyncSlice& slice,
                   const VersionVector& sender, const DeletedKeys* deleted);
-  void join(KeyEdit& edit, const ReplicatedKey::Arrival& arrival);
-  void log_hidden_increments(const StoredKey& key, const KeyState& state);
+  void join(KeyEdit& edit, const ReplicatedKey::Arrival& arrival, KeyClock clock);
+  void log_losses(const StoredKey& key, const KeyState& state,
+                  const ReplicatedKey::Receipt& receipt);
+  void log_hidden_increments(const StoredKey& key, const KeyState& state, const DotSpans& visible);
 
   Journal& journal_;
   CausalState& causal_;
@@ -77,7 +79,6 @@ class KeyMerger {
   StaleKeys& stale_;
 
   std::set<std::uint64_t> refused_, requested_;  // by the hashes of the keys
-  std::optional<KeyState> partial_;              // of a large key
   std::set<std::string> merged_leases_;
   std::vector<std::string> expired_;  // the key of each dot that merges have taken
   // The counters of those keys that have totals at the edge of the expiry.

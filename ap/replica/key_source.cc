@@ -34,7 +34,6 @@ std::optional<CellState> KeySource::read(const CellSnapshot& snapshot, const Syn
   item.key = key;
   item.state =
       std::make_shared<const KeyState>(cursor_.read(stored->head(), stored->cells(), known, bytes));
-  item.continues = cursor_.next.has_value();
   return item;
 }
 

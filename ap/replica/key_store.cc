@@ -50,7 +50,8 @@ void KeyStore::restore(const SavedState& state) {
   totals_.expiring = in.varint();
   for (std::uint64_t& count : totals_.with_garbage_in) totals_.with_garbage += count = in.varint();
   CAPSTAN_ASSERT(in.done());
-  if (state.ahead.empty() && state.trimmed.covers(state.vector)) return;
+  partial_.load();
+  if (state.ahead.empty() && state.trimmed.covers(state.vector) && !partial_.any()) return;
   scan_heads(table_, {}, {}, [&](ByteView name, ByteView head_row) {
     const StoredKey key(KeyRows(std::as_const(table_)), name, head_row);
     for (const KeyHead::Writer& one : key.head().writers()) {

@@ -17,6 +17,7 @@
 #include "ap/replica/causal_state.h"
 #include "ap/replica/cell_store.h"
 #include "ap/replica/key_schedule.h"
+#include "ap/replica/partial_merges.h"
 #include "ap/replica/replica_io.h"
 #include "ap/replica/user_rows.h"
 
@@ -67,7 +68,7 @@ class KeyStore {
   void activate();
   void set_unconverted(Unconverted& rows, bool has_rows);
   bool has_rows() const { return has_rows_; }
-  // Call this before a merge into a key.
+  // Call this before a merge into a key, or before its first part.
   void note_merge(const StoredKey& key, const KeyArrival& arrival) {
     if (unconverted_ != nullptr && !key.is_empty()) unconverted_->merged(key, arrival);
   }
@@ -98,6 +99,8 @@ class KeyStore {
   bool has_deadlines_or_markers() const;
   KeySchedule& schedule() { return schedule_; }
   const KeySchedule& schedule() const { return schedule_; }
+  PartialMerges& partial_merges() { return partial_; }
+  const PartialMerges& partial_merges() const { return partial_; }
   // The latest timestamp of a register that has been collected since the last call.
   Stamp take_collected() { return std::exchange(collected_, {}); }
 
@@ -116,6 +119,7 @@ class KeyStore {
   const CausalState& causal_;
   CellStore& cells_;
   KeySchedule schedule_{table_};
+  PartialMerges partial_{table_};
   Totals totals_;
   Stamp collected_;
   bool is_trial_ = false;

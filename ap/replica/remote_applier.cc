@@ -120,6 +120,7 @@ void RemoteApplier::receive(const std::vector<SyncSlice>& parts, const SyncProgr
     heads.push_back(head_of_slice(context));
     apply(part, context, progress.listing ? progress.deleted.get() : nullptr);
   }
+  if (journal_.replaying()) return;  // for a reader of a stopped store
   merger_.finish();
   for (std::size_t i = 0; i < parts.size(); ++i) {
     journal_.log_data(std::move(heads[i]), parts[i].packed);
@@ -127,6 +128,12 @@ void RemoteApplier::receive(const std::vector<SyncSlice>& parts, const SyncProgr
   stale_.write_deletes();
   sealer_.after_merge();
   drain_buffer();
+}
+
+void RemoteApplier::merge_key_part(const SyncSlice& part, const SyncProgress& progress) {
+  CAPSTAN_ASSERT(part.cells.size() == 1 && part.cells.front().state->continues());
+  writer_.close_batch();
+  merger_.merge(part.cells.front(), part, part.vector, progress.deleted.get());
 }
 
 // Finds the local writes that the sender has seen but omits from a whole bucket. They were deleted

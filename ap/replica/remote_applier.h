@@ -50,6 +50,8 @@ class RemoteApplier {
   void receive(MemberId from, Delta&& delta);
   // Applies and logs one read of a sync server. It has several parts if a bucket was split.
   void receive(const std::vector<SyncSlice>& parts, const SyncProgress& progress);
+  // Merges a part of a large key that is not the last one. It logs nothing.
+  void merge_key_part(const SyncSlice& part, const SyncProgress& progress);
   // These do not log, and serve WAL replay too. They skip the dots that are covered.
   void apply(Delta& delta);  // moves the values out
   void apply(const SyncSlice& slice, const SliceContext& context,

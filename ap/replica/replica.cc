@@ -90,7 +90,7 @@ void Replica::tick() {
   server_.tick();
   client_.request_if_due();
   stale_.write_deletes();  // those that WAL replay has queued
-  rebuild_.tick();
+  if (!has_partial_merge()) rebuild_.tick();
   if (cluster_version() >= ClusterVersion::k4 && !client_.paused()) conflicts_.tick();
   const bool collects = ticks_ % kCollectTicks == 0 || cells_.tombstones() > kTombstoneBacklog;
   if (collects && !server_.serves_full_sync() && !awaits_member_list(peers_, options_.member)) {
@@ -154,6 +154,13 @@ void Replica::recover(const Recovered& recovered) {
   journal_.recovered(summary());
 }
 
+void Replica::recover_offline(const Recovered& recovered) {
+  recover(recovered);
+  journal_.set_replaying(true);
+  stage_.finish_partial_merges();
+  journal_.set_replaying(false);
+}
+
 void Replica::save() {
   seeder_.flush();
   writer_.close_batch();
@@ -195,7 +202,8 @@ Ready Replica::take_ready(bool pushes) {
   if (pushes) pusher_.push(causal_.head());
   if (journal_.has_records()) journal_.seal(summary());
   Ready ready = journal_.take();
-  ready.told = key_events().take();
+  // Events follow their records, and a part of a key has none.
+  if (!ready.records.empty() || !has_partial_merge()) ready.told = key_events().take();
   return ready;
 }
 

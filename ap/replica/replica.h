@@ -62,6 +62,8 @@ class Replica {
 
   // Call this first, and once. It loads the checkpoint and replays the WAL.
   void recover(const Recovered& recovered);
+  // The same for a reader of a stopped store, which must not find a key that is partly merged.
+  void recover_offline(const Recovered& recovered);
 
   void begin_turn(Micros wall) { causal_.set_time({wall, wall, wall}); }
   void begin_turn(const ClockReading& time) { causal_.set_time(time); }
@@ -194,6 +196,8 @@ class Replica {
   bool has_staged_sync() const { return stage_.is_receiving() || stage_.is_complete(); }
   bool has_complete_sync() const { return stage_.is_complete(); }
   bool is_publishing() const { return stage_.is_publishing(); }
+  // See ap/replica/partial_merges.h.
+  bool has_partial_merge() const { return keys_.partial_merges().any(); }
   bool can_publish() const { return stage_.can_publish(client_.paused()); }
   void publish() { stage_.publish(); }
   bool is_current(const KeyBounds& bounds) { return stage_.is_current(bounds); }
@@ -225,7 +229,7 @@ class Replica {
   VersionVector bucket_vector(Bucket bucket) const { return causal_.context(bucket).vector(); }
   bool whole() const { return !causal_.any_ahead(); }
   // Whether the digest can differ from that of another replica with the same vectors.
-  bool owes_writes() const { return owes_answers() || is_converting(); }
+  bool owes_writes() const { return owes_answers() || is_converting() || has_partial_merge(); }
   std::uint64_t ahead_hash() const { return causal_.ahead_hash() + (owes_writes() ? 1 : 0); }
   Hash128 digest() const { return cells_.digest(); }
   Revision revision() const { return cells_.revision(); }
@@ -371,7 +375,7 @@ class Replica {
                    stability_, writer_,  sealer_, keys_,   editor_};
   RemoteApplier applier_{journal_, causal_, cells_,  buffer_, stability_,
                          writer_,  stale_,  sealer_, keys_,   merger_};
-  SyncStage stage_{options_, table_, journal_, causal_, cells_, applier_};
+  SyncStage stage_{options_, table_, journal_, causal_, cells_, keys_.partial_merges(), applier_};
   SyncClient client_{options_, rng_,    journal_, peers_, causal_, cells_,
                      keys_,    writer_, applier_, stage_, zones_};
   SyncServer server_{options_, rng_,     journal_,   causal_, cells_,

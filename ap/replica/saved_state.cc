@@ -49,7 +49,14 @@
 //                                     vector) of its sessions,
 //                                     vector of its writes that were held already, vector trimmed,
 //                                     b last chunk without items (empty until the sync is complete)
-//   "ap.t", u8 bucket, be64 number    Staged cells. Value: chunk
+//   "ap.t", u8 bucket, be64 number, ["p"]
+//                                     Staged cells, or with "p" a part of a key. Value: chunk
+//   "ap.t", 0xff, 0xff, escaped key   A key that is partly merged. Value: u64 ID of the state,
+//                                     s clock in ms, s earliest time, its head before as a message
+//                                     of ap/wire/key_codec.cc
+//   "ap.t", 0xff, 0xff, escaped key, be64 number
+//                                     Its stale writes in one part. Value: (u8 kind, b element,
+//                                     write_id) up to the end
 //   "ap.o", be64 snapshot, u8 bucket, key
 //                                     A cell as it was when a served sync began. Value: cell
 //

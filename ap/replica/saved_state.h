@@ -23,6 +23,7 @@ inline constexpr ByteView kEpisodePrefix = "ap.e", kEpisodeEnd = "ap.f";
 // Also in Space::kMeta: a staged sync (ap/replica/sync_stage.h), and the cells that served syncs
 // have copied (ap/replica/cell_snapshots.h).
 inline constexpr ByteView kStageName = "ap.t", kStageEnd = "ap.u";
+inline constexpr ByteView kPartialMergePrefix = "ap.t\xff\xff";  // follows the staged cells
 inline constexpr ByteView kSnapshotPrefix = "ap.o", kSnapshotEnd = "ap.p";
 inline bool is_sync_row(ByteView name) {
   return name.starts_with(kStageName) || name.starts_with(kSnapshotPrefix);

@@ -8,6 +8,7 @@
 #include "ap/replica/key_ledger.h"
 #include "ap/replica/late_write.h"
 #include "ap/replica/unstamped_deletes.h"
+#include "ap/wire/packed.h"
 #include "datatypes/counter_text.h"
 #include "datatypes/data_removals.h"
 
@@ -48,6 +49,7 @@ void StaleKeys::find_incoming(const StoredKey& ours, const ReplicatedKey::Arriva
                               const SyncSlice& slice) {
   const bool sender_saw_deletes = arrival.they_saw.covers(stability_.trimmed());
   const CollectedDeletes& deletes = cells_.books().deletes();
+  const KeyHead& head = arrival.before != nullptr ? *arrival.before : ours.head();
   for (const auto& [element, theirs] : arrival.state.cells) {
     const LwwTag& write = theirs.reg.tag;
     const bool is_old = theirs.reg.is_value() && !arrival.we_saw.covers(write.dot) &&
@@ -58,13 +60,13 @@ void StaleKeys::find_incoming(const StoredKey& ours, const ReplicatedKey::Arriva
     if (is_old && !cell.reg.tag.dot) {
       const bool listed_only = sender_saw_deletes || !is_late(write.dot, slice);
       const Stamp hidden =
-          listed_only ? Stamp() : deletes.until(hidden_registers_of(ours.name()), true);
+          listed_only ? Stamp() : deletes.until(hidden_register_of(ours.name(), element), true);
       if (undoes_delete(write, std::max(deletes.until(row, listed_only), hidden))) {
         found_.push_back({Found::Kind::kRegister, std::string(ours.name()), element, write.dot});
       }
     }
     const bool may_be_removed =
-        !sender_saw_deletes && data::added_element(row) && !cell.exists(ours.head().visible());
+        !sender_saw_deletes && data::added_element(row) && !cell.exists(head.visible());
     for (const KeySlot& slot : theirs.slots) {
       if (may_be_removed && !slot.is_removed() && !arrival.we_saw.covers(slot.dot()) &&
           is_late(slot.dot(), slice) &&
@@ -81,7 +83,7 @@ void StaleKeys::find_local(const StoredKey& ours, const ReplicatedKey::Arrival& 
   const auto has_unseen = [known = DotSpans(arrival.they_saw)](const CellSummary& some) {
     return !known.contains(some.writes);
   };
-  ours.cells().scan({}, has_unseen, [&](ByteView element, const KeyCell& cell) {
+  arrival.state.scan_range(ours.cells(), has_unseen, [&](ByteView element, const KeyCell& cell) {
     const KeyCell& theirs = arrival.state.cells.get(element);
     const std::string row = row_at(ours.name(), element);
     const LwwTag& write = cell.reg.tag;
@@ -89,7 +91,7 @@ void StaleKeys::find_local(const StoredKey& ours, const ReplicatedKey::Arrival& 
         !exposed_.dots().covers(write.dot)) {
       const bool was_stable = stability_.trimmed().covers(write.dot);
       const Stamp hidden =
-          was_stable ? Stamp() : deleted.until(hidden_registers_of(ours.name()), true);
+          was_stable ? Stamp() : deleted.until(hidden_register_of(ours.name(), element), true);
       if (undoes_delete(write, std::max(deleted.until(row, was_stable), hidden))) {
         found_.push_back(
             {Found::Kind::kRegister, std::string(ours.name()), std::string(element), write.dot});
@@ -106,6 +108,24 @@ void StaleKeys::find_local(const StoredKey& ours, const ReplicatedKey::Arrival& 
     find_slots(ours.name(), element, cell, theirs, arrival.they_saw);
     return true;
   });
+}
+
+std::string StaleKeys::take_found() {
+  std::string bytes;
+  for (const Found& found : std::exchange(found_, {})) {
+    put_u8(bytes, std::to_underlying(found.kind));
+    put_bytes(bytes, found.element);
+    put_dot(bytes, found.write);
+  }
+  return bytes;
+}
+
+void StaleKeys::add_found(const std::string& key, ByteView bytes) {
+  for (Reader in(bytes); !in.done();) {
+    found_.push_back(
+        {read_enum(in, Found::Kind::kAddition), key, std::string(in.bytes()), read_dot(in)});
+    CAPSTAN_ASSERT(in.ok());  // the backend has verified the checksum
+  }
 }
 
 // Returns whether a client has lost a write.

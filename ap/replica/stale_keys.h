@@ -32,6 +32,9 @@ class StaleKeys {
   void find(const StoredKey& ours, const ReplicatedKey::Arrival& arrival, const SyncSlice& slice,
             const DeletedKeys* deleted);
   bool has_found() const { return !found_.empty(); }
+  // These keep the findings in a part of one key until its last part is merged.
+  std::string take_found();
+  void add_found(const std::string& key, ByteView bytes);
   // Call this after the merge.
   void discard_found();
 

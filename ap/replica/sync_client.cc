@@ -49,6 +49,7 @@ void SyncClient::claim_changed(MemberId peer) {
 void SyncClient::tick() {
   ++ticks_;
   if (!session_ && (stage_.is_outdated() || stage_.is_covered())) stage_.discard();
+  if (!session_) stage_.drop_open_parts();
   for (auto& [peer, lag] : lags_) update_lag(peer, lag);
   if (session_ && !session_->requested) send_request();
   if (session_ && !session_->sketch.symbols.empty()) send_sketch();
@@ -119,6 +120,7 @@ SyncClient::Import SyncClient::import(SyncSlice slice) {
   if (!begins) timer_.progressed(time_at(ticks_));
   if (paused_ || cells_.table().bytes() > options_.table_bytes_max) return Import::kBusy;
   if (begins) {
+    stage_.drop_open_parts();
     session_ = Session();
     session_->id = slice.session;
     session_->requested = true;
@@ -207,6 +209,7 @@ MemberId SyncClient::choose_peer() {
 
 void SyncClient::start(MemberId peer, bool full) {
   writer_.close_batch();
+  stage_.drop_open_parts();
   session_ = Session();
   session_->id = rng_.next();
   session_->peer = peer;
@@ -266,6 +269,7 @@ void SyncClient::receive(SyncSlice slice) {
   const bool unfinished = slice.unfinished, last = slice.last;
   slice.vector = progress.vector;
   for (const auto& [bucket, vector] : slice.ahead) progress.ahead[bucket] = vector;
+  stage_.take_key_parts(slice);
   session.parts.push_back(std::move(slice));
   if (session.staged && !stage_.can_continue(progress.first_vector, session.parts.back().trimmed)) {
     stage_.discard();
@@ -285,7 +289,8 @@ void SyncClient::receive(SyncSlice slice) {
 }
 
 bool SyncClient::accept(std::vector<SyncSlice> parts) {
-  const bool is_staged = (!parts.back().last || session_->staged) && !mutants::slices_unstaged;
+  const bool is_staged = ((!parts.back().last || session_->staged) && !mutants::slices_unstaged) ||
+                         stage_.has_open_parts();
   if (!applier_.keys().accepts(parts, is_staged)) return false;
   if (!is_staged) {
     session_->progress.deleted = deleted_keys_of(parts.back());

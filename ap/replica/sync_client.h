@@ -6,8 +6,9 @@
 // 100 ms, and for as long as the transport reports that the missing pushes are arriving. A peer in
 // another zone is asked last, and only by the gateway (ap/replica/zones.h).
 //
-// A sync that fits into one read is merged on arrival, and a longer one is staged
-// (ap/replica/sync_stage.h). The replica then covers the vector that the first slice carried.
+// A sync that fits into one read is merged on arrival. A longer one is staged
+// (ap/replica/sync_stage.h), and so is one with a key in parts. The replica then covers the vector
+// that the first slice carried.
 //
 // Invariants: at most one session runs, and none while a complete sync is staged. Its slices are
 // accepted in order, and the parts of a split bucket together.

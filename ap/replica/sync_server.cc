@@ -254,7 +254,7 @@ void SyncServer::serve(MemberId to, Session& session) {
 }
 
 // A slice takes complete buckets while they fit, so that the receiver can store it on arrival. Only
-// a bucket that fills a slice by itself is split.
+// a bucket or a key that fills a slice by itself is split.
 SyncSlice SyncServer::next_slice(Session& session, std::size_t slice_bytes) {
   CAPSTAN_ASSERT(session.next_bucket < kBuckets && !writer_.has_batch());
   SyncSlice slice;
@@ -279,6 +279,10 @@ SyncSlice SyncServer::next_slice(Session& session, std::size_t slice_bytes) {
     while (!session.keys.empty() && bytes < slice_bytes) {
       std::optional<CellState> item = read_item(session, slice_bytes - bytes);
       if (!item) continue;
+      if (bytes > 0 && item->state && item->state->is_first_part()) {
+        session.source.restart();
+        break;
+      }
       const std::size_t size = bytes_of(slice.cells.emplace_back(*std::move(item)));
       bytes += size;
       SlicedTask::count_work(1 + size / 1024);
@@ -324,7 +328,7 @@ std::optional<CellState> SyncServer::read_item(Session& session, std::size_t byt
             cell->tag.stamp,          cell->tag.dot,          std::move(cell->counter),
             std::move(cell->siblings)};
   }
-  if (!item || !item->continues) session.keys.pop_front();
+  if (!item || !item->state || !item->state->continues()) session.keys.pop_front();
   return item;
 }
 

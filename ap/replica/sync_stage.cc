@@ -26,25 +26,12 @@ namespace {
 
 constexpr std::uint8_t kStageFormat = 1;
 
-std::string piece_name(Bucket bucket, std::uint32_t number) {
-  std::string name(kStageName);
-  put_u8(name, bucket);
-  put_u64_be(name, number);
-  return name;
-}
-
 Bucket bucket_of_piece(const SyncSlice& piece) { return static_cast<Bucket>(piece.first_bucket); }
 
 std::string index_key(const std::string& row) {
   if (is_element(row) && is_about_users(row)) return std::string(SyncStage::kUsersKey);
   std::string key = key_of_row(row);
   return key.empty() || is_element(key) ? std::string(SyncStage::kLeasesKey) : key;
-}
-
-SyncSlice must_unpack(std::string bytes) {
-  Result<SyncSlice> slice = unpack_slice(shared_bytes(std::move(bytes)));
-  CAPSTAN_ASSERT(slice);  // the backend has verified its checksum
-  return *std::move(slice);
 }
 
 // A server of release 0.2.0 repeats a cell that changes between the parts of its bucket.
@@ -107,6 +94,7 @@ void SyncStage::save() {
 }
 
 void SyncStage::load() {
+  pieces_.load();
   const std::optional<std::string> row = table_.get(Space::kMeta, kStageName);
   if (!row) return;
   Reader in(*row);
@@ -123,26 +111,11 @@ void SyncStage::load() {
   const ByteView last = in.bytes();
   CAPSTAN_ASSERT(in.done() && !coverage_.empty());
   phase_ = last.empty() ? Phase::kReceiving : Phase::kPublishing;
-  table_.scan(Space::kMeta, piece_name(0, 0), kStageEnd, [this](ByteView name, ByteView bytes) {
-    ++pieces_[static_cast<Bucket>(name[kStageName.size()])];
-    if (!full_) index_keys(must_unpack(std::string(bytes)));
-    return true;
-  });
+  if (!full_) pieces_.each_read([this](const SyncSlice& piece) { index_keys(piece); });
   if (!is_complete()) return;
-  last_ = must_unpack(std::string(last));
+  last_ = unpack_staged(last);
   promised_ = coverage_.back().vector;
   if (mutants::publication_forgotten) clear();
-}
-
-SyncSlice SyncStage::load_piece(Bucket bucket, std::uint32_t number) const {
-  std::optional<std::string> bytes = table_.get(Space::kMeta, piece_name(bucket, number));
-  CAPSTAN_ASSERT(bytes);
-  return must_unpack(*std::move(bytes));
-}
-
-void SyncStage::store_piece(const SyncSlice& piece) {
-  const Bucket bucket = bucket_of_piece(piece);
-  table_.put(Space::kMeta, piece_name(bucket, pieces_[bucket]++), pack_slice(piece));
 }
 
 void SyncStage::index_keys(const SyncSlice& piece) {
@@ -153,16 +126,15 @@ void SyncStage::index_keys(const SyncSlice& piece) {
 }
 
 void SyncStage::clear() {
-  for (std::size_t b = 0; b < kBuckets; ++b) {
-    const auto bucket = static_cast<Bucket>(b);
-    while (pieces_[b] > 0) table_.erase(Space::kMeta, piece_name(bucket, --pieces_[b]));
-  }
+  pieces_.clear();
+  partial_.clear();
   table_.erase(Space::kMeta, kStageName);
   phase_ = Phase::kEmpty;
   coverage_.clear();
   full_ = has_waiter_ = false;
   held_ = trimmed_ = {};
   keys_.clear();
+  merged_keys_.clear();
   small_reads_ = large_reads_ = {};
   listing_.reset();
   last_ = SyncSlice();
@@ -223,8 +195,31 @@ void SyncStage::discard() {
   if (is_receiving()) clear();
 }
 
+void SyncStage::take_key_parts(SyncSlice& slice) {
+  CAPSTAN_ASSERT(!is_complete());
+  const auto continues = [](const CellState& item) {
+    return item.state && item.state->continues();
+  };
+  for (const CellState& item : slice.cells | std::views::filter(continues)) {
+    const Bucket bucket = bucket_of(item.key);
+    SyncSlice piece;
+    piece.session = slice.session;
+    piece.run = slice.run;
+    piece.first_bucket = piece.end_bucket = bucket;
+    piece.unfinished = true;
+    piece.full = slice.full;
+    piece.vector = slice.vector;
+    if (const auto* ahead = find_ahead(slice.ahead, bucket)) piece.ahead = {{bucket, *ahead}};
+    piece.cells = {item};
+    causal_.clock().observe(item.stamp);
+    pieces_.add_key_part(piece);
+  }
+  if (std::erase_if(slice.cells, continues) > 0) slice.packed.reset();
+}
+
 void SyncStage::add(std::vector<SyncSlice> parts, const SyncProgress& progress) {
   CAPSTAN_ASSERT(!is_complete());
+  pieces_.close_parts();
   phase_ = Phase::kReceiving;
   full_ = full_ || parts.back().full;
   if (full_) keys_.clear();
@@ -262,7 +257,7 @@ void SyncStage::add_bucket(SyncSlice piece) {
   std::size_t bytes = 0;
   for (CellState& cell : cells) {
     if (bytes >= options_.slice_bytes) {
-      store_piece(part);
+      pieces_.add(part);
       ++part.number;
       part.cells.clear();
       bytes = 0;
@@ -274,12 +269,13 @@ void SyncStage::add_bucket(SyncSlice piece) {
   }
   piece.number = part.number;
   piece.cells = std::move(part.cells);
-  store_piece(piece);
+  pieces_.add(piece);
 }
 
 // ---- Publishing ---------------------------------------------------------------------------------
 
 void SyncStage::checkpoint_begins() {
+  pieces_.checkpoint_begins();
   if (is_publishing()) phase_ = Phase::kPublishing;
   if (phase_ == Phase::kComplete) phase_ = Phase::kCheckpointing;
 }
@@ -303,59 +299,91 @@ bool SyncStage::is_current(const KeyBounds& bounds) {
   return buckets.empty() && !full_;
 }
 
+bool SyncStage::can_merge(const BucketQueue& queue) const {
+  return std::ranges::any_of(queue.buckets, [&](Bucket one) { return pieces_.can_take(one); });
+}
+
 // In the background, the disk sets the pace. A request waits for the disk only if the memtable has
 // also used up a reserve, of which large reads get half.
 bool SyncStage::can_publish(bool paused) const {
   constexpr std::size_t kReserveBytes = std::size_t{16} << 20;
-  if (!is_publishing()) return false;
-  const std::size_t reserve = !small_reads_.buckets.empty() ? kReserveBytes
-                              : has_waiter_                 ? kReserveBytes / 2
-                                                            : 0;
+  if (!is_publishing() || pieces_.awaits_checkpoint()) return false;
+  const std::size_t reserve = can_merge(small_reads_) ? kReserveBytes
+                              : has_waiter_           ? kReserveBytes / 2
+                                                      : 0;
   if (table_.bytes() > options_.table_bytes_max + reserve) return false;
   return reserve > 0 || (!paused && journal_.is_persisted(last_step_));
+}
+
+// Returns false while a full sync is still listing the local keys.
+bool SyncStage::has_listing() {
+  if (full_ && !listing_) {
+    listing_ = cells_.list_keys(KeyListing::Role::kRequester, options_.list_keys_max);
+  }
+  return !listing_ || listing_->advance();
 }
 
 void SyncStage::publish() {
   CAPSTAN_ASSERT(is_publishing());
   phase_ = Phase::kPublishing;
-  if (full_ && !listing_) {
-    listing_ = cells_.list_keys(KeyListing::Role::kRequester, options_.list_keys_max);
-  }
-  if (listing_ && !listing_->advance()) return;
+  if (!has_listing()) return;
   has_waiter_ = false;
   std::size_t bytes = 0;
-  std::deque<Bucket>& awaited =
-      small_reads_.buckets.empty() ? large_reads_.buckets : small_reads_.buckets;
-  if (awaited.empty()) {
+  BucketQueue& awaited = can_merge(small_reads_) ? small_reads_ : large_reads_;
+  if (can_merge(awaited)) {
+    for (auto left = awaited.buckets.size(); left > 0 && bytes < options_.slice_bytes; --left) {
+      const Bucket bucket = awaited.buckets.front();
+      bytes += merge_bucket(bucket);
+      awaited.buckets.pop_front();
+      if (!pieces_.empty(bucket)) awaited.buckets.push_back(bucket);
+    }
+  } else {
     for (std::size_t b = 0; b < kBuckets && bytes < options_.slice_bytes; ++b) {
       bytes += merge_bucket(static_cast<Bucket>(b));
     }
   }
-  for (; !awaited.empty() && bytes < options_.slice_bytes; awaited.pop_front()) {
-    bytes += merge_bucket(awaited.front());
-  }
-  if (std::ranges::all_of(pieces_, [](std::uint32_t count) { return count == 0; })) finish();
+  if (pieces_.empty()) finish();
   if (journal_.has_records()) last_step_ = journal_.next_number();
 }
 
+void SyncStage::finish_partial_merges() {
+  CAPSTAN_ASSERT(journal_.replaying());
+  for (const std::string& key : partial_.keys()) {
+    while (!pieces_.empty(bucket_of(key))) {
+      pieces_.assume_saved();
+      if (has_listing()) merge_bucket(bucket_of(key));
+    }
+  }
+}
+
+// Stops after about a slice of key parts, or where the bucket must wait for a checkpoint.
 std::size_t SyncStage::merge_bucket(Bucket bucket) {
+  if (!pieces_.can_take(bucket)) return 0;
   SyncProgress progress;
   progress.listing = listing_;
   if (listing_) progress.deleted = deleted_keys_of(last_);
   std::vector<SyncSlice> parts;
   std::size_t bytes = 0;
-  const std::uint32_t count = std::exchange(pieces_[bucket], 0);
-  for (std::uint32_t number = 0; number < count; ++number) {
-    SyncSlice& part = parts.emplace_back(load_piece(bucket, number));
-    table_.erase(Space::kMeta, piece_name(bucket, number));
+  while (pieces_.can_take(bucket)) {
+    const bool is_key_part = pieces_.is_key_part_next(bucket);
+    if (is_key_part && bytes >= options_.slice_bytes) break;
+    SyncSlice part = pieces_.take(bucket);
     part.trimmed = trimmed_;
     for (const CellState& cell : part.cells) {
       bytes += bytes_of(cell);
-      if (!keys_.empty()) keys_.erase({index_key(cell.key), bucket});
+      if (!keys_.empty() && !is_key_part) merged_keys_[bucket].push_back(index_key(cell.key));
     }
-    if (!part.unfinished) applier_.receive(std::exchange(parts, {}), progress);
+    if (is_key_part) {
+      applier_.merge_key_part(part, progress);
+    } else if (!parts.emplace_back(std::move(part)).unfinished) {
+      applier_.receive(std::exchange(parts, {}), progress);
+    }
   }
   CAPSTAN_ASSERT(parts.empty());
+  if (pieces_.empty(bucket)) {
+    for (std::string& key : merged_keys_[bucket]) keys_.erase({std::move(key), bucket});
+    merged_keys_.erase(bucket);
+  }
   return bytes;
 }
 

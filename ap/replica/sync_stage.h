@@ -11,25 +11,30 @@
 // the earlier one had, and still holds the tombstones of all later deletes. It then brings only the
 // difference for the staged buckets.
 //
+// A large key takes a step for each of its parts (ap/replica/partial_merges.h). Other buckets take
+// turns with it.
+//
 // Invariants: no bucket is merged before the checkpoint. The pieces of a bucket are merged in the
-// order of their arrival, in one step. Merging a piece again after a crash changes nothing.
+// order of their arrival, and none of its staged keys is current before the last one. Merging a
+// piece again after a crash changes nothing.
 //
 // Memory: one index entry for each staged key and bucket, until the bucket is merged.
 #pragma once
 
 #include <absl/container/btree_set.h>
 
-#include <array>
 #include <bitset>
 #include <cstddef>
 #include <cstdint>
 #include <deque>
+#include <map>
 #include <memory>
 #include <string>
 #include <utility>
 #include <vector>
 
 #include "ap/replica/remote_applier.h"
+#include "ap/replica/staged_pieces.h"
 #include "core/api/key_range.h"
 
 namespace capstan::ap {
@@ -40,12 +45,13 @@ class SyncStage {
   static constexpr ByteView kUsersKey{}, kLeasesKey{"\0", 1};
 
   SyncStage(const ReplicaOptions& options, Table& table, Journal& journal, CausalState& causal,
-            CellStore& cells, RemoteApplier& applier)
+            CellStore& cells, PartialMerges& partial, RemoteApplier& applier)
       : options_(options),
         table_(table),
         journal_(journal),
         causal_(causal),
         cells_(cells),
+        partial_(partial),
         applier_(applier) {}
 
   // Call this after WAL replay.
@@ -59,6 +65,11 @@ class SyncStage {
   AheadVectors ahead() const;
   // Stages one read of a server. It has several parts if a bucket was split.
   void add(std::vector<SyncSlice> parts, const SyncProgress& progress);
+  // Moves the parts of keys from a slice to the table, apart from their last ones. They are open
+  // until add() gets their read, and discard() leaves them.
+  void take_key_parts(SyncSlice& slice);
+  bool has_open_parts() const { return pieces_.has_open_parts(); }
+  void drop_open_parts() { pieces_.drop_open_parts(); }
   // An estimate of the missing writes that are staged, from the share of the staged buckets.
   std::uint64_t staged_writes() const;
   // Erases an incomplete sync.
@@ -73,7 +84,7 @@ class SyncStage {
   bool is_complete() const { return phase_ >= Phase::kComplete; }
   // The writes that the latest complete sync has brought or will bring.
   const VersionVector& promised() const { return promised_; }
-  bool needs_checkpoint() const { return phase_ == Phase::kComplete; }
+  bool needs_checkpoint() const { return phase_ == Phase::kComplete || pieces_.needs_checkpoint(); }
   // Call this directly before the table is frozen.
   void checkpoint_begins();
   bool is_publishing() const {
@@ -86,6 +97,8 @@ class SyncStage {
   bool can_publish(bool paused) const;
   // Merges about a slice.
   void publish();
+  // Merges the buckets of the keys that are partly merged, as WAL replay would.
+  void finish_partial_merges();
 
  private:
   enum class Phase : std::uint8_t { kEmpty, kReceiving, kComplete, kCheckpointing, kPublishing };
@@ -95,18 +108,19 @@ class SyncStage {
     VersionVector vector;
   };
 
-  // Buckets in the order in which requests began to wait for them. Each enters once per sync.
+  // Buckets in the order in which requests began to wait for them. Each enters once per sync, and
+  // returns to the end until it is merged.
   struct BucketQueue {
     std::deque<Bucket> buckets;
     std::bitset<kBuckets> entered;
   };
 
   void add_bucket(SyncSlice piece);
-  void store_piece(const SyncSlice& piece);
   void index_keys(const SyncSlice& piece);
-  SyncSlice load_piece(Bucket bucket, std::uint32_t number) const;
   void save();
   VersionVector already_held() const;
+  bool can_merge(const BucketQueue& queue) const;
+  bool has_listing();
   std::size_t merge_bucket(Bucket bucket);
   void finish();
   void clear();
@@ -116,6 +130,7 @@ class SyncStage {
   Journal& journal_;
   CausalState& causal_;
   CellStore& cells_;
+  PartialMerges& partial_;
   RemoteApplier& applier_;
 
   // The state row holds these.
@@ -127,8 +142,9 @@ class SyncStage {
   SyncSlice last_;  // of a complete sync, without cells
 
   VersionVector promised_;
-  std::array<std::uint32_t, kBuckets> pieces_{};
-  absl::btree_set<std::pair<std::string, Bucket>> keys_;  // empty if full_
+  StagedPieces pieces_{table_};
+  absl::btree_set<std::pair<std::string, Bucket>> keys_;    // empty if full_
+  std::map<Bucket, std::vector<std::string>> merged_keys_;  // of keys_, while pieces remain
   BucketQueue small_reads_, large_reads_;
   bool has_waiter_ = false;              // a request that needs many buckets
   std::shared_ptr<KeyListing> listing_;  // the local keys, if full_

@@ -19,7 +19,7 @@ void TimestampRepair::check_exposed(MemberId from, const Beat& beat) {
     journal_.log_mark(mark_of(RecordKind::kSound, actor));
   }
   causal_.clock().observe(beat.forgotten);
-  if (exposed_.is_checked(from) || beat.you != actor) return;
+  if (exposed_.is_checked(from) || beat.you != actor || keys_.partial_merges().any()) return;
   if (!mutants::keep_exposed) rewrite_exposed(beat);
   if (exposed_.mark_checked(from, peers_.all().size())) {
     journal_.log_mark(mark_of(RecordKind::kAllHeeded, actor));

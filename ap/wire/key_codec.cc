@@ -3,7 +3,8 @@
 //
 //   context  = v HLC, list of actors as in ap/wire/packed.cc
 //   message  = context, state
-//   state    = u8 is whole, head, cells
+//   state    = u8 flags (1 whole, 2 part, 4 string), [flag 2: b first element, b end], [flag 4:
+//              cell], head, cells
 //   actor    = v position in the list of actors
 //   dot      = v sequence, [unless 0: actor]
 //   spans    = list of (dot of the last write, position before the first)
@@ -40,6 +41,10 @@ struct CellFlag {
 struct SlotFlag {
   static constexpr std::uint8_t kAllRemoved = 1, kPartlyRemoved = 2, kKind = 4, kTotals = 8,
                                 kAll = 15;
+};
+
+struct StateFlag {
+  static constexpr std::uint8_t kWhole = 1, kPart = 2, kString = 4, kAll = 7;
 };
 
 bool strictly_ascends(const auto& range, const auto& projection) {
@@ -335,19 +340,37 @@ Amount KeyReader::amount() {
 }
 
 void KeyWriter::state(const KeyState& state) {
-  number(state.is_whole ? 1 : 0);
+  const bool has_string = state.part && state.part->string.tag.dot;
+  number((state.is_whole ? StateFlag::kWhole : 0U) | (state.part ? StateFlag::kPart : 0U) |
+         (has_string ? StateFlag::kString : 0U));
+  if (state.part) {
+    bytes(state.part->first);
+    bytes(state.part->end);
+  }
+  if (has_string) cell({state.part->string, {}});
   head(state.head);
   cells(state.cells);
 }
 
+KeyPart KeyReader::part(bool has_string) {
+  KeyPart part{std::string(bytes()), std::string(bytes())};
+  if (has_string) part.string = cell().reg;
+  require(part.first == kOwnCell ? part.end == kFirstElement && !has_string
+                                 : part.end.empty() || part.first < part.end);
+  return part;
+}
+
 KeyState KeyReader::state() {
-  const bool is_whole = read_flag(in_);
-  KeyState state{head(), cells(), is_whole};
+  const std::uint8_t flags = read_flags(in_, StateFlag::kAll);
+  std::optional<KeyPart> range;
+  if (flags > StateFlag::kWhole) range = part((flags & StateFlag::kString) != 0);
+  KeyState state{head(), cells(), (flags & StateFlag::kWhole) != 0, std::move(range)};
   for (const auto& [element, one] : state.cells) {
     const auto is_listed = [&](const Dot& dot) {
       return dot.sequence <= state.head.writer(dot.actor).last;
     };
-    require(is_listed(one.reg.tag.dot) && std::ranges::all_of(one.slots, is_listed, &KeySlot::dot));
+    require(state.covers(element) && is_listed(one.reg.tag.dot) &&
+            std::ranges::all_of(one.slots, is_listed, &KeySlot::dot));
   }
   return state;
 }

@@ -70,6 +70,7 @@ class KeyReader {
   Dot dot();
   VersionVector vector();
   DotSpans spans();
+  KeyPart part(bool has_string);
   KeySlot slot();
   Amount amount();
 

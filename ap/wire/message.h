@@ -204,9 +204,8 @@ struct CellState {
   Dot dot;  // of the register; without a sequence: there is none
   Counter counter = {};
   Siblings siblings = {};
-  // Replaces the other parts, and `stamp` is its latest. A large key continues in the next items.
+  // Replaces the other fields, and `stamp` is its latest. A large key has an item for each part.
   std::shared_ptr<const KeyState> state = {};
-  bool continues = false;
   friend bool operator==(const CellState&, const CellState&) = default;
 };
 

@@ -40,7 +40,7 @@
 //               b buckets sent whole,
 //               [flag 8: sorted list(u64 XXH3-64 of a divergent key)], vector, ahead,
 //               vector trimmed, [flag 2: horizon], [flag 16: deleted keys (deleted_keys.cc)],
-//               list(actor), list(item), [flag 32: key context, list(b key, u8 continues,
+//               list(actor), list(item), [flag 32: key context, list(b key,
 //               b key state)]
 //   item      = [v 2A + more, counter], [v 2(A + 1) + more, siblings], then register or only b key
 //   register  = v 2 * actor index + tombstone, s sequence minus that actor's previous one, time,
@@ -94,7 +94,6 @@ void put_key_items(std::string& out, const std::vector<CellState>& cells, std::s
     state.clear();
     KeyWriter(state, context).state(*cell.state);
     put_bytes(items, cell.key);
-    put_u8(items, cell.continues ? 1 : 0);
     put_bytes(items, state);
   }
   context.write(out);
@@ -110,7 +109,6 @@ void read_key_items(Reader& in, std::vector<CellState>& cells) {
     SlicedTask::count_work();
     CellState& cell = cells.emplace_back();
     cell.key = read_key(in);
-    cell.continues = read_flag(in);
     cell.state = read_key_state(in, context);
     for (const auto& [element, one] : cell.state->cells) {
       cell.stamp = std::max(cell.stamp, one.reg.tag.stamp);
@@ -425,7 +423,10 @@ Result<Delta> unpack_delta(SharedBytes bytes) {
       u.stamp = stamps.read(in);
       u.key = read_key(in);
       u.state = read_key_state(in, context);
-      if (u.state->is_whole || u.state->head.writer(delta.origin).last < u.sequence) in.reject();
+      if (u.state->is_whole || u.state->part ||
+          u.state->head.writer(delta.origin).last < u.sequence) {
+        in.reject();
+      }
       delta.updates.push_back(std::move(u));
       continue;
     }

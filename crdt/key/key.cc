@@ -29,10 +29,14 @@ struct KeyRoot {
   }
 };
 
-KeyRoot verified_root(const KeyHead& head, const KeyCells& cells, KeyClock clock) {
-  KeyRoot root{head, cells.get(kOwnCell).reg};
+KeyRoot verified_root(const KeyHead& head, const KeyRegister& string, KeyClock clock) {
+  KeyRoot root{head, string};
   root.head.verify(clock);
   return root;
+}
+
+KeyRoot verified_root(const KeyHead& head, const KeyCells& cells, KeyClock clock) {
+  return verified_root(head, cells.get(kOwnCell).reg, clock);
 }
 
 KeyHead settled_head(KeyRoot root, const Dot& dot, KeyClock clock) {
@@ -156,6 +160,14 @@ bool accepts_state(const KeyHead& head, const KeyUpkeep& upkeep, const KeyArriva
   return !has_dropped_parts(head, upkeep) || edges_for(head, upkeep, arrival, clock.now);
 }
 
+void KeyState::scan_range(const KeyCells& others, const KeyCells::Filter& filter,
+                          const KeyCells::Visitor& visit) const {
+  others.scan(part ? part->first : kOwnCell, filter,
+              [&](std::string_view element, const KeyCell& cell) {
+                return covers(element) && visit(element, cell);
+              });
+}
+
 // Every delta has the key's own cell, which decides between the TTLs and has its exact totals.
 KeyState KeyCursor::read(const KeyHead& head, const KeyCells& cells, const VersionVector& vector,
                          std::size_t bytes) {
@@ -165,24 +177,39 @@ KeyState KeyCursor::read(const KeyHead& head, const KeyCells& cells, const Versi
              });
   const VersionVector none;
   const VersionVector& known = is_whole ? none : vector;
-  KeyState part{head, {}, is_whole};
-  if (!next) add_to_delta(part, kOwnCell, cells.get(kOwnCell), known);
-  const std::string first = std::exchange(next, std::nullopt).value_or("");
+  const bool is_first = !next;
+  if (is_first) first_head = head;
+  KeyState state{first_head, {}, is_whole};
+  KeyPart range{std::exchange(next, std::nullopt).value_or(std::string(kFirstElement)), {}};
   std::size_t taken = 0;
-  cells.scan(
-      first, [spans = DotSpans(known)](const auto& some) { return !spans.contains(some.writes); },
-      [&](std::string_view element, const KeyCell& cell) {
-        if (element == kOwnCell || cell.is_covered_by(known)) return true;
-        if (taken > 0 && taken >= bytes) {
-          next = element;
-          return false;
-        }
-        add_to_delta(part, element, cell, known);
-        taken += element.size() + kCellBytes * (1 + cell.slots.size());
-        if (cell.reg.value) taken += cell.reg.value->size();
-        return true;
-      });
-  return part;
+  const auto take = [&](std::string_view element, const KeyCell& cell) {
+    if (cell.is_covered_by(known)) return true;
+    if (taken > 0 && taken >= bytes) {
+      range.end = element;
+      return false;
+    }
+    add_to_delta(state, element, cell, known);
+    taken += element.size() + kCellBytes * (1 + cell.slots.size());
+    if (cell.reg.value) taken += cell.reg.value->size();
+    return true;
+  };
+  const auto has_news = [spans = DotSpans(known)](const CellSummary& some) {
+    return !spans.contains(some.writes);
+  };
+  if (range.first == kOwnCell) {
+    range.end = kFirstElement;
+  } else {
+    cells.scan(range.first, has_news, take);
+  }
+  if (!is_first || !range.end.empty()) state.part = std::move(range);
+  const KeyCell& own = cells.get(kOwnCell);
+  if (state.continues()) {
+    state.part->string = {own.reg.tag, own.reg.origin, own.reg.deletes};
+    next = state.part->end;  // after the last range, this names the key's own cell
+  } else {
+    add_to_delta(state, kOwnCell, own, known);
+  }
+  return state;
 }
 
 KeyState whole_key(const KeyHead& head, const KeyCells& cells) {
@@ -284,9 +311,12 @@ void ReplicatedKey::take_head(KeyHead head) {
 }
 
 // The sender's next write can need its totals. A caller may have accepted that write already.
-void ReplicatedKey::finish_join(KeyCell& cell, const KeyHead& theirs) {
+void ReplicatedKey::finish_join(KeyCell& cell, const KeyHead& theirs, const KeyHead& result) {
   if (has_old_totals(cell)) {
     std::vector<Dot> needed = edges();
+    if (&result != &head_ && !key_mutants::part_drops_totals) {
+      std::ranges::copy(result.edges(), std::back_inserter(needed));
+    }
     if (!key_mutants::senders_totals_dropped) {
       std::ranges::copy(theirs.edges(), std::back_inserter(needed));
       for (const KeyHead::Writer& one : theirs.writers()) needed.push_back({one.actor, one.last});
@@ -305,49 +335,64 @@ void ReplicatedKey::join_successor(const Arrival& arrival) {
     const KeyCell& ours = cells_.get(element);
     KeyCell cell = ours;
     cell.join(other, arrival.we_saw, arrival.they_saw);
-    finish_join(cell, arrival.state.head);
+    finish_join(cell, arrival.state.head, head_);
     if (cell != ours) cells_.set(element, std::move(cell));
   }
 }
 
+// WAL replay after a gap can change a key between its parts. The merge then starts from that state.
+const KeyHead& ReplicatedKey::head_before(const Arrival& arrival) const {
+  if (arrival.before == nullptr || key_mutants::part_forgets_head) return head_;
+  KeyHead joined = *arrival.before;
+  joined.join(arrival.state.head, arrival.we_saw, arrival.they_saw);
+  return joined == head_ ? *arrival.before : head_;
+}
+
 std::vector<KeyLoss> ReplicatedKey::join(const Arrival& arrival) {
-  if (!arrival.state.is_whole && head_.is_covered_by(arrival.they_saw) && !head_.has_expiry() &&
+  const KeyHead& before = head_before(arrival);
+  if (!arrival.state.is_whole && before.is_covered_by(arrival.they_saw) && !before.has_expiry() &&
       !arrival.state.head.has_expiry()) {
     join_successor(arrival);
     return {};
   }
-  const KeyHead ours = head_;
+  const KeyHead ours = before;
   KeyHead joined = head_;
   joined.join(arrival.state.head, arrival.we_saw, arrival.they_saw);
   take_head(std::move(joined));
   KeyLosses losses({ours, arrival.we_saw}, {arrival.state.head, arrival.they_saw}, head_);
-  join_cells(arrival, losses);
+  join_cells(arrival, head_, losses);
   return std::move(losses).take();
 }
 
 ReplicatedKey::Receipt ReplicatedKey::merge(const Arrival& arrival, const Dot& dot,
                                             KeyClock clock) {
-  if (head_.is_settled(clock) && arrival.state.head.is_settled(clock)) {
-    return {false, join(arrival)};
-  }
-  const KeyRoot ours = verified_root(head_, cells_, clock);
-  const KeyRoot theirs = verified_root(arrival.state.head, arrival.state.cells, clock);
-  KeyCell own = cells_.get(kOwnCell);
-  own.join(arrival.state.cells.get(kOwnCell), arrival.we_saw, arrival.they_saw);
+  const KeyState& state = arrival.state;
+  const KeyHead& before = head_before(arrival);
+  if (before.is_settled(clock) && state.head.is_settled(clock)) return {false, join(arrival)};
+  const KeyRoot ours = verified_root(before, cells_, clock);
+  const KeyRoot theirs = verified_root(state.head, state.string(), clock);
+  KeyCell own{ours.string, {}};
+  own.join({theirs.string, {}}, arrival.we_saw, arrival.they_saw);
   KeyHead joined = head_;
-  joined.join(arrival.state.head, arrival.we_saw, arrival.they_saw);
+  joined.join(state.head, arrival.we_saw, arrival.they_saw);
   KeyRoot merged{joined, own.reg};
   expire_sides(merged, ours, theirs, dot, clock);
-  const bool wrote = merged.head != joined;
-  if (wrote) merged.head.record(dot);
-  take_head(std::move(merged.head));
+  Receipt receipt;
+  if (merged.head != joined) {
+    merged.head.record(dot);
+    receipt.wrote = !state.continues();
+    if (state.continues()) receipt.visible = merged.head.visible();
+  }
+  take_head(receipt.wrote ? merged.head : joined);
   KeyLosses losses({settled_head(ours, dot, clock), arrival.we_saw},
-                   {settled_head(theirs, dot, clock), arrival.they_saw}, head_);
-  join_cells(arrival, losses);
-  return {wrote, std::move(losses).take()};
+                   {settled_head(theirs, dot, clock), arrival.they_saw}, merged.head);
+  join_cells(arrival, receipt.visible ? merged.head : head_, losses);
+  receipt.losses = std::move(losses).take();
+  return receipt;
 }
 
-void ReplicatedKey::join_cells(const Arrival& arrival, KeyLosses& losses) {
+// `result` is the head after the last part.
+void ReplicatedKey::join_cells(const Arrival& arrival, const KeyHead& result, KeyLosses& losses) {
   const CellMap& theirs = arrival.state.cells;
   const bool is_whole = arrival.state.is_whole;
   CellChanges changes;
@@ -356,12 +401,16 @@ void ReplicatedKey::join_cells(const Arrival& arrival, KeyLosses& losses) {
     KeyCell cell = ours;
     cell.join(other, arrival.we_saw, arrival.they_saw);
     losses.compare(element, ours, other, cell);
-    finish_join(cell, arrival.state.head);
+    finish_join(cell, arrival.state.head, result);
     if (cell != ours) changes.emplace_back(element, std::move(cell));
   };
   const DotSpans at_risk = losses.at_risk();
-  cells_.scan(
-      {}, [&](const CellSummary& some) { return is_whole || some.live.intersects(at_risk); },
+  const DotSpans may_be_collected = is_whole ? DotSpans(arrival.they_saw) : DotSpans();
+  arrival.state.scan_range(
+      cells_,
+      [&](const CellSummary& some) {
+        return some.writes.intersects(may_be_collected) || some.live.intersects(at_risk);
+      },
       [&](std::string_view element, const KeyCell& ours) {
         if (theirs.get(element).empty()) join(element, ours, {});
         return true;

@@ -36,13 +36,35 @@
 
 namespace capstan {
 
+// No element precedes this one.
+inline constexpr std::string_view kFirstElement{"\0", 1};
+
+// A large state travels and merges in parts. They have the same head and adjacent ranges of
+// elements, and the last part has only the key's own cell.
+struct KeyPart {
+  std::string first, end;   // the range is [first, end), and an empty end is no bound
+  KeyRegister string = {};  // of the last part, without its value; it decides between the TTLs
+
+  friend bool operator==(const KeyPart&, const KeyPart&) = default;
+};
+
 // The replicated part of a key, or a delta of it. A delta has the whole head, so a head never
 // arrives after its elements.
 struct KeyState {
   KeyHead head;
   CellMap cells;
   bool is_whole = true;
+  std::optional<KeyPart> part = {};
 
+  bool is_first_part() const { return part && part->first == kFirstElement; }
+  bool continues() const { return part && part->first != kOwnCell; }
+  const KeyRegister& string() const { return continues() ? part->string : cells.get(kOwnCell).reg; }
+  bool covers(std::string_view element) const {
+    return !part || (element >= part->first && (part->end.empty() || element < part->end));
+  }
+  // Visits at least those `others` in the range of this state that the filter accepts.
+  void scan_range(const KeyCells& others, const KeyCells::Filter& filter,
+                  const KeyCells::Visitor& visit) const;
   friend bool operator==(const KeyState&, const KeyState&) = default;
 };
 
@@ -55,10 +77,12 @@ KeyState key_delta(const KeyHead& head, const KeyCells& cells, const VersionVect
 KeyState key_delta(const KeyHead& head, const KeyCells& cells, const VersionVector& vector,
                    std::span<const std::string> elements);
 
-// Reads key_delta() or whole_key() in parts. The receiver joins their cells before it merges them.
+// Reads key_delta() or whole_key(), in parts if it exceeds `bytes`. Background work may change the
+// key between two parts.
 struct KeyCursor {
   bool is_whole = false;
   std::optional<std::string> next = {};  // set between two parts
+  KeyHead first_head = {};
 
   KeyState read(const KeyHead& head, const KeyCells& cells, const VersionVector& vector,
                 std::size_t bytes);
@@ -84,7 +108,8 @@ struct KeyUpkeep {
 struct KeyArrival {
   const KeyState& state;
   const VersionVector& they_saw;
-  const VersionVector& we_saw;  // covers the vector that a delta was made for
+  const VersionVector& we_saw;      // covers the vector that a delta was made for
+  const KeyHead* before = nullptr;  // our head before the first part, if that has been merged
 };
 
 // False: accepts_state() is true for every state.
@@ -120,6 +145,7 @@ class ReplicatedKey {
   struct Receipt {
     bool wrote = false;  // an expiry has taken the dot
     std::vector<KeyLoss> losses;
+    std::optional<DotSpans> visible = {};  // after the last part, if that will write an expiry
   };
   // A pass over the cells, in steps. Any other change may happen between two steps.
   struct Sweep {
@@ -136,7 +162,9 @@ class ReplicatedKey {
   void finalize();
   // As accepts_state(), but the result holds at any time until the next free_values().
   bool reserve(const Arrival& arrival);
-  // Joins an accepted state, and expires what each side held at a deadline that has passed.
+  // Joins an accepted state, and expires what each side held at a deadline that has passed. The
+  // parts of a state need one clock, and nothing may read or change the key between them. They then
+  // have the result and the losses of one merge, and the last part writes the expiry.
   Receipt merge(const Arrival& arrival, const Dot& dot, KeyClock clock);
   // Joins an accepted state, and expires nothing.
   std::vector<KeyLoss> join(const Arrival& arrival);
@@ -168,9 +196,10 @@ class ReplicatedKey {
 
   void take_head(KeyHead head);
   std::vector<Dot> edges() const;
-  void join_cells(const Arrival& arrival, KeyLosses& losses);
+  const KeyHead& head_before(const Arrival& arrival) const;
+  void join_cells(const Arrival& arrival, const KeyHead& result, KeyLosses& losses);
   void join_successor(const Arrival& arrival);
-  void finish_join(KeyCell& cell, const KeyHead& theirs);
+  void finish_join(KeyCell& cell, const KeyHead& theirs, const KeyHead& result);
 
   KeyHead& head_;
   KeyCells& cells_;

@@ -30,6 +30,9 @@ CAPSTAN_KEY_MUTANT(unverified_clock_trusted);
 CAPSTAN_KEY_MUTANT(early_expiry_stays);
 CAPSTAN_KEY_MUTANT(unverified_expiry_frees);
 CAPSTAN_KEY_MUTANT(overwritten_string_unlisted);
+// Parts of a large key
+CAPSTAN_KEY_MUTANT(part_forgets_head);
+CAPSTAN_KEY_MUTANT(part_drops_totals);
 // Freed values and garbage collection
 CAPSTAN_KEY_MUTANT(freeing_drops_tag);
 CAPSTAN_KEY_MUTANT(freed_value_not_fetched);

@@ -213,7 +213,7 @@ Status OfflineBackup::add_orphans(cp::StateMachine& machine, const KeyspaceRule&
   if (*data == nullptr) return {};
   Table table(*(*data)->base, exit_on_read_error(directory(ended)));
   ap::Replica replica(offline_replica(identity_.member, **data), table);
-  replica.recover(is_open ? default_wal_ : recovered_from(**data));
+  replica.recover_offline(is_open ? default_wal_ : recovered_from(**data));
   if (replica.keeps_back()) warn(ended, "was being repaired, so orphans may be missing.");
   const auto now = std::chrono::system_clock::now().time_since_epoch();
   OrphanReport report(identity_.member, now / std::chrono::microseconds(1),
@@ -247,7 +247,7 @@ Status OfflineBackup::add_ap_store(const KeyspaceRule& rule) {
     });
   }
   Recovered wal = recovered_from(**data);
-  replica.recover(wal);
+  replica.recover_offline(wal);
   if (id == snapshot_.manifest.default_store()) default_wal_ = std::move(wal);
   const bool awaits_rows = (rule.leaving || !rule.handed_over) && replica.vector().empty();
   if (id != snapshot_.manifest.default_store() && (unfinished || awaits_rows)) return {};

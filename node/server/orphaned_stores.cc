@@ -66,7 +66,7 @@ Result<std::vector<ap::Loss>> read_orphaned_store(const std::string& path, Versi
   options.node = identity.node;
   options.incarnation = identity.incarnation;
   ap::Replica replica(options, table);
-  replica.recover(recovered_from(*data));
+  replica.recover_offline(recovered_from(*data));
   // The report of its switch may be gone. A converted store has never had a peer.
   const bool had_peers = std::filesystem::path(path).filename().string().starts_with("keyspace-");
   if (had_peers) known.join(replica.trimmed());

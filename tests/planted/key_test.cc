@@ -9,6 +9,7 @@
 
 #include "ap/key/mutants.h"
 #include "crdt/key/mutants.h"
+#include "tests/ap/engine/key_merge_scenarios.h"
 #include "tests/ap/engine/key_scenarios.h"
 #include "tests/ap/engine/late_write_scenarios.h"
 #include "tests/ap/key/paged_replicas.h"
@@ -72,6 +73,12 @@ TEST_CASE("mutants: every broken rule of a key's transfer is caught") {
   key_mutants::reserved_total_assumed = true;
   CHECK(delta_overtakes_reserved_key() != "");
   key_mutants::reserved_total_assumed = false;
+  for (bool* mutant : {&key_mutants::part_forgets_head, &key_mutants::part_drops_totals}) {
+    CHECK(parts_meet_passed_deadline() == "");
+    *mutant = true;
+    CHECK(parts_meet_passed_deadline() != "");
+    *mutant = false;
+  }
 }
 
 TEST_CASE("mutants: every broken rule of an engine that stores keys is caught") {
@@ -85,6 +92,11 @@ TEST_CASE("mutants: every broken rule of an engine that stores keys is caught") 
       {&empty_key_split, ap::test::split_command_empties_key},
       {&renewed_key_stays_due, ap::test::expiry_follows_renewed_keys},
       {&extended_key_detached, ap::test::keep_alive_follows_extended_key},
+      {&hidden_register_hides_key, ap::test::import_follows_collected_delete},
+      {&new_head_unannounced, ap::test::heal_is_announced},
+      {&last_part_precedes_checkpoint, ap::test::crash_between_parts},
+      {&partial_merge_forgotten, ap::test::crash_between_parts},
+      {&stale_part_forgotten, ap::test::import_follows_collected_delete},
       {&expiry_always_final, ap::test::write_follows_missed_renewal},
       {&stale_write_kept, [] { return late_writes_return(ap::test::WayBack::kOldCopy, 0); }}};
   std::size_t position = 0;

@@ -68,7 +68,7 @@ struct Parts {
   KeyMerger merger{journal, causal, cells, keys, stability, writer, editor, stale_keys};
   RemoteApplier applier{journal, causal, cells,  buffer, stability,
                         writer,  stale,  sealer, keys,   merger};
-  SyncStage stage{options, table, journal, causal, cells, applier};
+  SyncStage stage{options, table, journal, causal, cells, keys.partial_merges(), applier};
 };
 
 TEST_CASE("ap Journal: a summary is durable only when its records are") {

@@ -60,21 +60,22 @@ TEST_CASE("key codec: changed bytes are refused, or give a state that can be sen
 TEST_CASE(
     "key codec: a sync slice carries states, and a changed one is refused or can be sent on") {
   SyncSlice slice;
-  for (const bool continues : {true, false}) {
+  const KeyState whole = sample_state();
+  KeyCursor cursor{true};
+  do {
     CellState& item = slice.cells.emplace_back();
     item.key = "k";
-    item.state = std::make_shared<const KeyState>(sample_state());
-    item.continues = continues;
-  }
+    item.state = std::make_shared<const KeyState>(cursor.read(whole.head, whole.cells, {}, 60));
+  } while (cursor.next);
   const auto unpacked = [](const std::string& bytes) {
     return unpack(Kind::kSyncSlice, shared_bytes(bytes));
   };
   const std::string bytes = pack(slice);
   const SyncSlice back = std::get<SyncSlice>(unpacked(bytes).value());
-  REQUIRE(back.cells.size() == 2);
-  for (std::size_t i = 0; i < 2; ++i) {
-    CHECK(*back.cells[i].state == sample_state());
-    CHECK(back.cells[i].continues == slice.cells[i].continues);
+  REQUIRE(back.cells.size() == 3);
+  for (std::size_t i = 0; i < 3; ++i) {
+    CHECK(*back.cells[i].state == *slice.cells[i].state);
+    CHECK(back.cells[i].state->continues() == (i < 2));
   }
   for (std::size_t at = 0; at < bytes.size(); ++at) {
     CHECK(!unpacked(bytes.substr(0, at)));

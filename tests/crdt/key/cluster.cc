@@ -271,6 +271,7 @@ const char* Cluster::receive(const Message& message) {
   const Replica& sender = *message.sender;
   if (one.vector.covers(sender.vector)) return nullptr;
   const KeyState& theirs = sender.key.state;
+  const MemoryKey before = one.key;
   MemoryKey by_whole = one.key;
   auto receipt =
       by_whole.open().receive({theirs, sender.vector, one.vector}, next_dot(at), clock(at));
@@ -291,6 +292,18 @@ const char* Cluster::receive(const Message& message) {
   } else {
     one.key = std::move(by_whole);
     one.trimmed.join(replicas_[message.from].trimmed);
+  }
+  if (options_.sweeps_in_steps) {
+    MemoryKey by_parts = before;
+    const ReplicatedKey::Receipt joint =
+        by_parts.merge_in_parts(sender.key, {!message.base.covers(sender.trimmed)}, message.base,
+                                sender.vector, one.vector, next_dot(at), clock(at));
+    if (by_parts.state.head != one.key.state.head || joint.wrote != receipt->wrote ||
+        stored_text(by_parts.state) != stored_text(one.key.state) ||
+        !std::ranges::is_permutation(joint.losses, receipt->losses)) {
+      return "the parts of a state have another result than one merge";
+    }
+    one.key = std::move(by_parts);
   }
   const Events ours = one.node.known;
   oracle_.receive(one.node, sender.node.known, clock(at));

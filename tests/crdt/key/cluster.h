@@ -21,8 +21,8 @@ class Cluster {
     std::size_t replicas = 2;
     bool frees_at_once = false;
     bool has_old_copy = false;
-    bool pushes = false;  // every write sends a delta to each peer
-    bool sweeps_in_steps = false;
+    bool pushes = false;           // every write sends a delta to each peer
+    bool sweeps_in_steps = false;  // and merges in parts
   };
   struct Replica {
     MemoryKey key;

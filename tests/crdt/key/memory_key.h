@@ -14,6 +14,22 @@ struct MemoryKey {
   KeyState delta_for(const VersionVector& vector) const {
     return key_delta(state.head, state.cells, vector);
   }
+  // Merges one part for each cell.
+  ReplicatedKey::Receipt merge_in_parts(const MemoryKey& sender, KeyCursor cursor,
+                                        const VersionVector& base, const VersionVector& they_saw,
+                                        const VersionVector& we_saw, const Dot& dot,
+                                        KeyClock clock) {
+    const KeyHead before = state.head;
+    ReplicatedKey::Receipt all;
+    do {
+      const KeyHead* begun = cursor.next ? &before : nullptr;
+      const KeyState part = cursor.read(sender.state.head, sender.state.cells, base, 1);
+      ReplicatedKey::Receipt one = open().merge({part, they_saw, we_saw, begun}, dot, clock);
+      all.wrote = one.wrote;
+      all.losses.insert(all.losses.end(), one.losses.begin(), one.losses.end());
+    } while (cursor.next);
+    return all;
+  }
   bool empty() const { return state == KeyState(); }
 };
 

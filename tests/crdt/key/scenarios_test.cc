@@ -20,6 +20,10 @@ TEST_CASE("key: a reserved delta stays acceptable") {
   CHECK(delta_overtakes_reserved_key() == "");
 }
 
+TEST_CASE("key: the last part of a state expires only what our side had seen") {
+  CHECK(parts_meet_passed_deadline() == "");
+}
+
 TEST_CASE("key: a delta carries a repair that has left no dot in its cell") {
   CHECK(repair_reaches_peer() == "");
 }

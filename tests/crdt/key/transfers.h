@@ -53,6 +53,25 @@ inline std::string delta_overtakes_reserved_key() {
   return ours.view({}).read("n").sum == Amount(1) ? "" : "the deleted increment is counted";
 }
 
+// Our TTL has passed. The peer has continued two counters without knowing of that TTL.
+inline std::string parts_meet_passed_deadline() {
+  const Actor a{{1}, 1}, b{{2}, 1};
+  const KeyClock late{.now = 20, .earliest = 20};
+  MemoryKey theirs;
+  const auto add_to_both = [&](std::uint64_t number, int by) {
+    KeyCommand command(theirs.open(), {{number}, {b, {number}}});
+    for (const char* element : {"m", "n"}) command.add(element, by);
+  };
+  add_to_both(1, 10);
+  MemoryKey ours = theirs;
+  KeyCommand(ours.open(), {{2}, {a, {1}}}).renew(10);
+  add_to_both(2, 1);
+
+  const VersionVector we_saw = vector_of({{a, {1}}, {b, {1}}});
+  ours.merge_in_parts(theirs, {}, we_saw, vector_of({{b, {2}}}), we_saw, {a, {2}}, late);
+  return ours.view(late).read("n").sum == Amount(1) ? "" : "the expiry has other increments";
+}
+
 // A repair repeats the removal of the first of two increments. The peer's vector covers both.
 inline std::string repair_reaches_peer() {
   const Actor writer{{1}, 1}, repairer{{2}, 1};

@@ -1,0 +1,145 @@
+// Directed histories in which a sync merges a key. Each returns what went wrong, or nothing.
+#pragma once
+
+#include <doctest/doctest.h>
+
+#include <cstddef>
+#include <memory>
+#include <string>
+#include <vector>
+
+#include "tests/ap/engine/late_write_scenarios.h"
+#include "tests/ap/engine/renewal_scenarios.h"
+
+namespace capstan::ap::test {
+
+// A sync then splits each key with more than a few elements.
+inline void use_small_slices(EngineWorld& world) {
+  world.sync_slice_bytes = 100;
+  for (std::size_t node = 0; node < 3; ++node) {
+    world.stop(node);
+    world.start(node);
+  }
+  world.run(2 * kSecondTicks);
+}
+
+// Node 2 has staged a key in parts, and is isolated again. It merges them when its checkpoints are
+// released, one step in each tick.
+inline void stage_parts(EngineWorld& world, const std::string& missed) {
+  world.run(kSecondTicks);
+  world.cut({{0, 1}, {2}});
+  world.run(kSecondTicks);
+  for (int i = 0; i < 20; ++i) redis(world, 0, "hset h f" + std::to_string(i) + " v");
+  redis(world, 0, missed);
+  world.hold_checkpoints(2, true);
+  world.heal();
+  world.run(kSecondTicks);
+  world.cut({{0, 1}, {2}});
+}
+
+// The sender's TTL passes before the merge, and the receiver has concurrent writes.
+inline std::string crash_between_parts() {
+  for (const bool expires : {false, true}) {
+    for (int ticks = 0; ticks < 20; ++ticks) {
+      EngineWorld world(3);
+      use_small_slices(world);
+      redis(world, 0, "hincrby h n 10");
+      stage_parts(world, expires ? "expire h 3" : "hincrby h n 5");
+      redis(world, 2, "hincrby h n 1; hset h own 1");
+      world.run(3 * kSecondTicks);
+      world.hold_checkpoints(2, false);
+      world.run(1);
+      world.slow_jobs(2, true);
+      world.run(ticks);
+      world.crash(2);
+      world.start(2);
+      world.slow_jobs(2, false);
+      world.run(3 * kSecondTicks);
+      const std::string read = "hlen h; hmget h n own", expected = expires ? "2; 1 1" : "22; 16 1";
+      if (const std::string got = redis(world, 2, read); got != expected) {
+        return "node 2 reads " + got + " after " + std::to_string(ticks) + " ticks";
+      }
+      if (std::string wrong = expect_everywhere(world, read, expected); !wrong.empty())
+        return wrong;
+    }
+  }
+  return "";
+}
+
+// The cluster has collected the fields that a DEL and an HDEL had seen. Only those win over the
+// earlier writes of an import.
+inline std::string import_follows_collected_delete() {
+  for (const std::size_t slice_bytes : {kSyncSliceBytes, 1uz}) {
+    EngineWorld world(3);
+    isolate_first(world);
+    redis(world, 0, "hset h deleted late removed late unseen late");
+    const FormerStore store(world, 0);
+    replace_disk_of(world, 0);
+    redis(world, 1, "hset h deleted 1 removed 1 other 1");
+    redis(world, 1, "hdel h removed");
+    redis(world, 1, "del h");
+    world.run(5 * kSecondTicks);
+    REQUIRE(store.import(world, 1, slice_bytes) == Reason::kNone);
+    std::string wrong = expect_everywhere(world, "hgetall h", "unseen late");
+    if (!wrong.empty()) return wrong;
+    const Reply log = world.get(2, ConflictsRequest{});
+    if (std::get<ConflictsResult>(log.body).total != 2) return "the log lacks a discarded field";
+  }
+  return "";
+}
+
+// Heals, and checks that each node whose reply to `read` changes announces a change of contents.
+inline std::string unannounced_change(EngineWorld& world, const std::string& read) {
+  std::vector<std::string> before;
+  std::vector<std::unique_ptr<WatchStream>> streams;
+  for (std::size_t node = 0; node < 3; ++node) {
+    before.push_back(redis(world, node, read));
+    streams.push_back(world.engine(node).watch({.ready = [] {}, .key_events = true}));
+    streams.back()->create({.range = {"k", ""}});
+  }
+  world.run(2);
+  world.heal();
+  world.run(5 * kSecondTicks);
+  for (std::size_t node = 0; node < 3; ++node) {
+    std::string last;
+    while (const auto message = streams[node]->next()) {
+      for (const WatchEvent& event : message->events) {
+        if (event.kv.value != "expire" && event.kv.value != "persist") last = event.kv.value;
+      }
+    }
+    const bool has_changed = redis(world, node, read) != before[node];
+    const bool exists = redis(world, node, "exists k") == "1";
+    if (has_changed && (last.empty() || (last == "del" || last == "expired") == exists)) {
+      return read + " has changed on node " + std::to_string(node) + " after '" + last + "'";
+    }
+  }
+  return "";
+}
+
+// For each type, a DEL removes a part of a key, and a renewal restores a key.
+inline std::string heal_is_announced() {
+  struct Type {
+    std::string first, second, read;
+  };
+  const std::vector<Type> types = {
+      {"hset k a 1", "hset k b 1", "hgetall k"},    {"hincrby k n 1", "hincrby k n 2", "hgetall k"},
+      {"sadd k a", "sadd k b", "smembers k"},       {"zadd k 1 a", "zadd k 2 b", "zrange k 0 -1"},
+      {"rpush k a", "rpush k b", "lrange k 0 -1"},  {"pfadd k a", "pfadd k b", "pfcount k"},
+      {"rw.add k a", "rw.add k b", "rw.members k"}, {"set k a", "set k b", "get k"},
+      {"incrby k 1", "incrby k 2", "get k"}};
+  for (const auto& [first, second, read] : types) {
+    for (const bool restores : {false, true}) {
+      EngineWorld world(3);
+      redis(world, 0, first + "; expire k " + (restores ? "2" : "900"));
+      world.run(20);
+      world.cut({{0, 1}, {2}});
+      redis(world, 0, restores ? "expire k 900" : second);
+      if (!restores) redis(world, 2, "del k");
+      world.run(4 * kSecondTicks);
+      if (std::string wrong = unannounced_change(world, read); !wrong.empty()) return wrong;
+    }
+  }
+  return "";
+}
+
+}  // namespace capstan::ap::test
