@@ -113,6 +113,7 @@ void supersede_key(DataStore& store, const std::string& key) {
 }
 
 void clear_metadata_if_empty(DataStore& store, const std::string& key, bool may_have_ttl) {
+  if (store.context().clears_keys()) return;  // such a store has no metadata apart from the key
   const bool has_expiry = may_have_ttl && store.context().expires() && store.has(expiry_name(key));
   if (!has_expiry && !has_generation(store, key)) return;
   if (store.has(key) || has_collection(store, key)) return;

@@ -12,12 +12,14 @@ namespace capstan::ap {
 
 void MarkerSweeper::advance() {
   constexpr std::size_t kMarkersMax = 4096;
-  if (replica_.is_publishing()) return;
+  if (replica_.is_publishing() || !replica_.key_store().may_have_markers()) return;
+  bool may_have_markers = !next_.empty();
   const RowPlace first = next_.empty() ? RowPlace{std::string(marker_keys()), {}} : place_of(next_);
   next_.clear();
   std::vector<std::pair<std::string, Dot>> stable;
   std::size_t left = kMarkersMax;
   const auto visit_key = [&](const StoredKey& key) {
+    may_have_markers = true;
     const ByteView from = key.name() == first.key ? ByteView(first.element) : ByteView();
     key.cells().each(from, key.head().visible(), [&](ByteView element, const KeyCell& cell) {
       if (left-- == 0) {
@@ -34,6 +36,7 @@ void MarkerSweeper::advance() {
     return next_.empty();
   };
   each_stored_key(replica_.key_store().table(), first.key, end_of_prefix(marker_keys()), visit_key);
+  if (!may_have_markers) replica_.key_store().found_no_markers();
   left = kMarkersMax;
   for (const auto& [marker, write] : stable) {
     if (left == 0 || !discard_defeated(marker, write, left)) continue;

@@ -1,7 +1,7 @@
 // The layout of the pages (notation and parts: ap/wire/key_codec.cc and ap/key/page.h). An entry of
 // a leaf is an element and its cell. Any other entry is a lower bound and a subtree.
 //
-//   name            = prefix, v page number
+//   name            = "p", escaped key, v page number
 //   header of root  = v last page number, v initials, subtree
 //   other header    = v height
 //   subtree         = v page number, v height, summary, live tally, shown tally
@@ -29,11 +29,11 @@ constexpr std::size_t kChildrenMin = 2;  // after a split, so that long names ca
 
 CellTally tally_of_cell(ByteView element, const KeyCell& cell, const DotSpans& visible) {
   if (!cell.exists(visible)) return {};
-  std::uint64_t hash = xxh3(element);
+  std::uint64_t hash = element.empty() ? 0 : xxh3(element);
   if (cell.reg.is_shown(visible)) {
     const auto& [stamp, dot] = cell.reg.tag;
-    const FieldBuffer tag(stamp.value, dot.actor.node.value, dot.actor.incarnation,
-                          dot.sequence.value);
+    const FieldBuffer tag(Fixed64{stamp.value}, Fixed64{dot.actor.node.value},
+                          Fixed64{dot.actor.incarnation}, Fixed64{dot.sequence.value});
     hash = xxh3(tag.bytes(), hash);
     if (cell.reg.value) hash = xxh3(*cell.reg.value, hash);
   }
@@ -46,7 +46,8 @@ CellTally tally_of_cell(ByteView element, const KeyCell& cell, const DotSpans& v
   }
   for (const KeySlot& slot : cell.slots) {
     if (slot.floor(visible) == slot.last) continue;
-    const FieldBuffer dot(slot.actor.node.value, slot.actor.incarnation, slot.last.value);
+    const FieldBuffer dot(Fixed64{slot.actor.node.value}, Fixed64{slot.actor.incarnation},
+                          Fixed64{slot.last.value});
     hash = xxh3(dot.bytes(), hash);
   }
   return {1, hash};
@@ -85,12 +86,13 @@ std::int64_t page_balance(ByteView name, ByteView row) {
   return static_cast<std::int64_t>(header.number() > 0 ? page.size() : 0) - (is_root ? 0 : 1);
 }
 
-KeyPages::KeyPages(KeyRows& rows, Place place) : rows_(rows), place_(std::move(place)) {}
+KeyPages::KeyPages(KeyRows& rows, Place place) : rows_(rows), place_(place) {}
 
 // ---- Rows ---------------------------------------------------------------------------------------
 
 std::string KeyPages::name_of(std::uint64_t page) const {
-  std::string name = place_.prefix;
+  std::string name(kPagePrefix);
+  put_name(name, place_.key);
   put_varint(name, page);
   return name;
 }
@@ -108,9 +110,9 @@ void KeyPages::write_subtree(KeyWriter out, const Subtree& tree) {
   out.number(tree.page);
   out.number(tree.height);
   out.summary(tree.summary);
-  for (const CellTally& tally : {tree.live, tree.shown}) {
-    out.number(tally.count);
-    if (tally.count > 0) out.fixed(tally.hash);
+  for (const CellTally* tally : {&tree.live, &tree.shown}) {
+    out.number(tally->count);
+    if (tally->count > 0) out.fixed(tally->hash);
   }
 }
 
@@ -125,8 +127,7 @@ KeyReader KeyPages::load(ByteView root) {
 }
 
 // Only the root of a new key has no row.
-KeyPages::Node& KeyPages::open(Subtree& tree) const {
-  if (tree.node) return *tree.node;
+KeyPages::Node& KeyPages::load_node(Subtree& tree) const {
   if (tree.page == 0) return *(tree.node = std::make_unique<Node>());
   rows_.show(name_of(tree.page),
              [&](ByteView bytes) { tree.node = std::make_unique<Node>(bytes); });
@@ -151,7 +152,7 @@ std::size_t KeyPages::position_for(const Node& node, ByteView element) {
   return at < node.page.size() && node.page.name(at) == element ? at : at - 1;
 }
 
-const KeyCell& KeyPages::get(ByteView element) const {
+const KeyCell& KeyPages::find(ByteView element) const {
   static const KeyCell kAbsent;
   if (element == kOwnCell && (initials_ & bit_of(kOwnCell)) == 0) return kAbsent;
   Subtree* tree = &root_;
@@ -160,7 +161,9 @@ const KeyCell& KeyPages::get(ByteView element) const {
   if (const auto known = leaf.cells.find(element); known != leaf.cells.end()) return known->second;
   const std::size_t at = leaf.page.lower_bound(element);
   if (at == leaf.page.size() || leaf.page.name(at) != element) return kAbsent;
-  return leaf.cells.emplace(element, leaf.page.entry(at).cell()).first->second;
+  const KeyCell& cell = leaf.cells.emplace(element, leaf.page.entry(at).cell()).first->second;
+  if (element == kOwnCell && tree == &root_) own_ = &cell;
+  return cell;
 }
 
 void KeyPages::set(ByteView element, KeyCell cell) {
@@ -194,7 +197,9 @@ void KeyPages::set(ByteView element, KeyCell cell) {
       const auto known = node.cells.find(element);
       KeyCell& stored =
           known != node.cells.end() ? known->second : node.cells[std::string(element)];
-      replaced_.push_back({std::string(element), std::exchange(stored, std::move(cell))});
+      replaced_.emplace_back(std::string(element), std::move(stored));
+      stored = std::move(cell);
+      if (element == kOwnCell && tree == &root_) own_ = &stored;
       return;
     }
     tree = &child_at(node, position_for(node, element));
@@ -450,7 +455,7 @@ std::optional<PageBuilder> KeyPages::single_cell_root() {
   if (root_.height > 0 || node.cells.size() != 1 || node.page.size() > 1) return std::nullopt;
   const auto& [element, cell] = *node.cells.begin();
   if (cell.empty() || (node.page.size() == 1 && node.page.name(0) != element)) return std::nullopt;
-  std::optional<PageBuilder> page(std::in_place);
+  std::optional<PageBuilder> page(std::in_place, cell.reg.value ? cell.reg.value->size() : 0);
   page->add(element, [&cell = cell](KeyWriter out) { out.cell(cell); });
   if (page->entry_bytes() > place_.page_bytes) return std::nullopt;
   root_.summary = summary_of_cell(cell);
@@ -536,7 +541,7 @@ std::vector<KeyPages::Subtree> KeyPages::store(Subtree tree) {
     std::optional<PageBuilder> page = edited_page(tree, contents);
     if (page) {
       page->header().number(tree.height);
-      rows_.put(name_of(tree.page), page->finish());
+      rows_.put(name_of(tree.page), page->finish().bytes());
     } else if (contents.size() == 0) {
       rows_.erase(name_of(tree.page));
       return parts;
@@ -572,7 +577,7 @@ void KeyPages::store_parts(const Contents& contents, std::size_t first, std::siz
                                                           contents.cells[first].first);
   }
   row.header().number(part.height);
-  rows_.put(name_of(part.page), row.finish());
+  rows_.put(name_of(part.page), row.finish().bytes());
 }
 
 PageBuilder KeyPages::build(const Contents& contents, std::size_t first, std::size_t end) {

@@ -57,7 +57,7 @@ void each_cell_of_page(ByteView row, const KeyCells::Visitor& visit);
 class KeyPages final : public KeyCells {
  public:
   struct Place {
-    std::string prefix;  // of the names of the pages; no other row may begin with it
+    ByteView key;  // must outlive the object
     std::size_t page_bytes;
   };
 
@@ -75,7 +75,9 @@ class KeyPages final : public KeyCells {
   // Stores the pages, and returns the root. The object may not be used afterwards.
   PageBuilder save(const DotSpans& visible) &&;
 
-  const KeyCell& get(ByteView element) const override;
+  const KeyCell& get(ByteView element) const override {
+    return element.empty() && own_ != nullptr ? *own_ : find(element);
+  }
   void set(ByteView element, KeyCell cell) override;
   void scan(ByteView first, const Filter& filter, const Visitor& visit) const override;
   CellSummary summary() const override;
@@ -135,7 +137,9 @@ class KeyPages final : public KeyCells {
   std::string name_of(std::uint64_t page) const;
   static Subtree read_subtree(KeyReader& in);
   static void write_subtree(KeyWriter out, const Subtree& tree);
-  Node& open(Subtree& tree) const;
+  Node& open(Subtree& tree) const { return tree.node ? *tree.node : load_node(tree); }
+  Node& load_node(Subtree& tree) const;
+  const KeyCell& find(ByteView element) const;
   static Subtree& child_at(Node& node, std::size_t at);
   static std::size_t position_for(const Node& node, ByteView element);
   static bool each_cell(const Node& leaf, ByteView first, const Visitor& visit);
@@ -163,6 +167,7 @@ class KeyPages final : public KeyCells {
   KeyRows& rows_;
   Place place_;
   mutable Subtree root_;
+  mutable const KeyCell* own_ = nullptr;  // in a root that is a leaf, once it has been decoded
   std::uint64_t last_page_ = 0;
   std::uint32_t initials_ = 0;  // has bit_of() each element, and is exact for the key's own cell
   std::vector<Replaced> replaced_;

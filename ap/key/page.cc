@@ -17,8 +17,10 @@ Page::Page(ByteView bytes) : bytes_(bytes) {
   context_ = KeyContext::read(in);
   header_ = in.bytes();
   entry_bytes_ = in.left();
-  if (in.left() > 128) entries_.reserve(std::min<std::size_t>(in.left() / 16, 128));
-  while (in.ok() && in.left() > 0) entries_.push_back({in.bytes(), in.bytes()});
+  while (in.ok() && in.left() > 0) {
+    if (entries_.size() == 2) entries_.reserve(std::min<std::size_t>(entry_bytes_ / 16, 128));
+    entries_.push_back({in.bytes(), in.bytes()});
+  }
   CAPSTAN_ASSERT(in.ok());
 }
 
@@ -30,15 +32,14 @@ std::size_t Page::lower_bound(ByteView name) const {
 void PageBuilder::copy(const Page& original, std::size_t first, std::size_t end) {
   if (first == end) return;
   const ByteView before = first == 0 ? original.header_ : original.entries_[first - 1].bytes;
-  entries_.append(before.end(), original.entries_[end - 1].bytes.end());
+  entries_.raw({before.end(), original.entries_[end - 1].bytes.end()});
 }
 
-std::string PageBuilder::finish() const {
-  std::string out;
-  out.reserve(entries_.size() + header_.size() + 16 * (1 + context_.actors.size()));
+ByteBuffer PageBuilder::finish() const {
+  ByteBuffer out(entries_.size() + header_.size() + 16 * (2 + context_.actors.size()));
   context_.write(out);
-  put_bytes(out, header_);
-  out.append(entries_);
+  out.field(header_.bytes());
+  out.raw(entries_.bytes());
   return out;
 }
 

@@ -48,35 +48,27 @@ class Page {
 // The caller adds the entries in the order of their names.
 class PageBuilder {
  public:
-  PageBuilder() { reserve(kSmallBytes); }
+  // `value_bytes` is an estimate.
+  explicit PageBuilder(std::size_t value_bytes = 0) : entries_(value_bytes + kSmallBytes) {}
   // Takes the context of `original`, so that its entries can be copied.
-  explicit PageBuilder(const Page& original) : context_(original.context_) {
-    reserve(original.bytes_.size() + kSmallBytes);
-  }
+  explicit PageBuilder(const Page& original)
+      : context_(original.context_), entries_(original.bytes_.size() + kSmallBytes) {}
 
   void copy(const Page& original, std::size_t first, std::size_t end);
   void add(ByteView name, const auto& write_entry) {
-    entry_.clear();
-    write_entry(KeyWriter(entry_, context_));
-    put_bytes(entries_, name);
-    put_bytes(entries_, entry_);
+    entries_.field(name);
+    entries_.field_of([&] { write_entry(KeyWriter(entries_, context_)); });
   }
   std::size_t entry_bytes() const { return entries_.size(); }
 
   KeyWriter header() { return {header_, context_}; }
-  std::string finish() const;
+  ByteBuffer finish() const;
 
  private:
   static constexpr std::size_t kSmallBytes = 96;
 
-  void reserve(std::size_t entry_bytes) {
-    entries_.reserve(entry_bytes);
-    header_.reserve(kSmallBytes);
-    entry_.reserve(kSmallBytes);
-  }
-
   KeyContext context_;
-  std::string header_, entries_, entry_;
+  ByteBuffer header_, entries_;
 };
 
 }  // namespace capstan::ap

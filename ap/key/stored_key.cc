@@ -26,12 +26,6 @@ constexpr std::array kNotesFlags{&KeyNotes::has_score_tree,      &KeyNotes::awai
                                  &KeyNotes::awaits_write,        &KeyNotes::has_hidden_values,
                                  &KeyNotes::awaits_first_member, &KeyNotes::has_old_rows};
 
-std::string page_prefix(ByteView key) {
-  std::string prefix(kPagePrefix);
-  put_name(prefix, key);
-  return prefix;
-}
-
 // The difference wraps around.
 std::uint64_t first_deadline(const KeyHead& head) {
   return head.ttls().empty() ? 0 : static_cast<std::uint64_t>(head.ttls().front().deadline);
@@ -50,16 +44,12 @@ Hash128 digest_of_row(ByteView name, ByteView row) {
 }
 
 StoredKey::StoredKey(KeyRows rows, ByteView key, std::size_t page_bytes)
-    : rows_(std::move(rows)),
-      row_(concat(kHeadPrefix, key)),
-      cells_(rows_, {page_prefix(key), page_bytes}) {
+    : rows_(std::move(rows)), row_(concat(kHeadPrefix, key)), cells_(rows_, {name(), page_bytes}) {
   rows_.show(row_, [this](ByteView bytes) { load(bytes); });
 }
 
 StoredKey::StoredKey(KeyRows rows, ByteView key, ByteView head_row)
-    : rows_(std::move(rows)),
-      row_(concat(kHeadPrefix, key)),
-      cells_(rows_, {page_prefix(key), kPageBytes}) {
+    : rows_(std::move(rows)), row_(concat(kHeadPrefix, key)), cells_(rows_, {name(), kPageBytes}) {
   load(head_row);
 }
 
@@ -90,8 +80,9 @@ Hash128 StoredKey::digest(const CellTally& visible) const {
   if (visible.count == 0) return {};
   std::uint64_t hash = visible.hash;
   for (const KeyTtl& ttl : head_.ttls()) {
-    const FieldBuffer fields(ttl.dot.actor.node.value, ttl.dot.actor.incarnation,
-                             ttl.dot.sequence.value, zigzag(ttl.deadline), zigzag(ttl.lease));
+    const FieldBuffer fields(Fixed64{ttl.dot.actor.node.value}, Fixed64{ttl.dot.actor.incarnation},
+                             Fixed64{ttl.dot.sequence.value}, Fixed64{zigzag(ttl.deadline)},
+                             Fixed64{zigzag(ttl.lease)});
     hash = xxh3(fields.bytes(), hash);
   }
   return xxh3_128(FieldBuffer(Fixed64{hash}, Fixed64{xxh3(row_)}, visible.count).bytes());
@@ -121,7 +112,7 @@ void StoredKey::save() {
     out.number(zigzag(static_cast<std::int64_t>(lead)));
   }
   out.number(has_dropped_parts(head_, upkeep_) ? 1 : 0);
-  rows_.put(row_, root.finish());
+  rows_.put(row_, root.finish().bytes());
 }
 
 }  // namespace capstan::ap

@@ -259,9 +259,9 @@ RowKey::Survey RowKey::survey() {
   if (expiry_) add_row(expiry_name(key_), *expiry_, writes, survey);
   std::vector<KeyTtl> open = ttls(writes, survey);
 
-  std::vector<KeyHead::Writer> writers;
+  KeyHead::Writers writers;
   for (const auto& [actor, of] : writes) {
-    KeyHead::Writer& one = writers.emplace_back(of.writer);
+    KeyHead::Writer& one = writers.push_back(of.writer);
     // Only a TTL can keep a write that precedes an expired one.
     one.expired =
         open.empty() ? std::min(of.last_hidden, before(of.first_visible)) : of.last_hidden;

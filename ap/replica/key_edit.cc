@@ -332,6 +332,7 @@ void KeyEdit::commit() {
     update_index();
     update_totals(now);
   }
+  store_.may_have_markers_ |= is_element(key.name()) && key.name().starts_with(marker_keys());
   key.save();
   std::erase(store_.open_, key_);
 }

@@ -97,6 +97,9 @@ class KeyStore {
   const Table& table() const { return table_; }
   const Totals& totals() const { return totals_; }
   bool has_deadlines_or_markers() const;
+  // False: no key of markers (ap/key/row_place.h) has changed since a search found none.
+  bool may_have_markers() const { return may_have_markers_ || has_rows_; }
+  void found_no_markers() { may_have_markers_ = has_rows_; }
   KeySchedule& schedule() { return schedule_; }
   const KeySchedule& schedule() const { return schedule_; }
   PartialMerges& partial_merges() { return partial_; }
@@ -122,7 +125,7 @@ class KeyStore {
   PartialMerges partial_{table_};
   Totals totals_;
   Stamp collected_;
-  bool is_trial_ = false;
+  bool is_trial_ = false, may_have_markers_ = true;
   mutable std::vector<std::shared_ptr<StoredKey>> open_;
   mutable std::array<std::string, Memtable::kExpectedMax> expected_;
 };

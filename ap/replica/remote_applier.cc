@@ -160,7 +160,7 @@ KeyDots RemoteApplier::find_collected(const std::vector<SyncSlice>& parts,
       const CellState* theirs = at == sent.end() ? nullptr : at->second;
       if (theirs == nullptr && last.compared && !differing.contains(xxh3(key))) continue;
       if (keys_.holds(key)) {
-        const std::vector<KeyHead::Writer> writers = keys_.read(key)->head().writers();
+        const KeyHead::Writers writers = keys_.read(key)->head().writers();
         if (theirs == nullptr && !writers.empty()) {
           out.emplace_back(key, Dot{writers.front().actor, writers.front().last});
         }

@@ -1,7 +1,7 @@
 // The layout of an AP key (notation: core/util/coding.h). A list is a v count and its entries. A
 // position that cannot exceed `last` is stored as v (last - position).
 //
-//   context  = v HLC, list of actors as in ap/wire/packed.cc
+//   context  = u64 HLC, list of actors as in ap/wire/packed.cc
 //   message  = context, state
 //   state    = u8 flags (1 whole, 2 part, 4 string), [flag 2: b first element, b end], [flag 4:
 //              cell], head, cells
@@ -10,8 +10,12 @@
 //   spans    = list of (dot of the last write, position before the first)
 //   head     = list of (dot of the last write, u8 flags (1 to 16), cleared, [flag 1: expired],
 //              [flag 2: counted], [flag 4: repaired], [flag 8: deleted], [flag 16: converted]),
-//              list of (dot, zigzag v deadline, zigzag v lease, dot of the string, held spans,
-//              list of expired dots)
+//              list of TTLs
+//   TTL      = dot, zigzag v deadline, u8 flags (1 lease, 2 its dot is that of the string, 4 other
+//              string, 8 it holds other than the undeleted writes, 16 unverified expiry), [flag 1:
+//              zigzag v lease], [flag 4: dot], [flag 8: spans], [flag 16: list of expired dots]
+//   summary  = u8 flags (1 not all writes are live, 2 tombstones), spans of the writes, [flag 1:
+//              live spans], [flag 2: spans]
 //   cells    = list of (b element, cell)
 //   cell     = u8 flags (1 register, 2 tombstone, 4 value, 8 is its own origin, 16 other origin,
 //              32 slots), [flag 1: zigzag v HLC difference, dot], [flag 16: dot], [flag 4: b
@@ -29,6 +33,7 @@
 
 #include "ap/wire/packed.h"
 #include "ap/wire/packed_parts.h"
+#include "core/util/concat.h"
 #include "core/util/sliced_task.h"
 
 namespace capstan::ap {
@@ -43,6 +48,13 @@ struct SlotFlag {
                                 kAll = 15;
 };
 
+struct TtlFlag {
+  static constexpr unsigned kLease = 1, kOwnString = 2, kOtherString = 4, kHeld = 8, kExpires = 16,
+                            kAll = 31;
+};
+struct SummaryFlag {
+  static constexpr unsigned kLive = 1, kTombstones = 2, kAll = 3;
+};
 struct StateFlag {
   static constexpr std::uint8_t kWhole = 1, kPart = 2, kString = 4, kAll = 7;
 };
@@ -54,28 +66,30 @@ bool strictly_ascends(const auto& range, const auto& projection) {
 }  // namespace
 
 KeyContext KeyContext::read(Reader& in) {
-  KeyContext context{{}, {in.varint()}};
+  KeyContext context;
+  context.stamp = {in.u64()};
   for (std::uint64_t left = in.varint(); left > 0 && in.ok(); --left) {
     context.actors.push_back(read_actor(in));
   }
   return context;
 }
 
-void KeyContext::write(std::string& out) const {
-  put_varint(out, stamp.value);
-  put_varint(out, actors.size());
-  for (const Actor& one : actors) put_actor(out, one);
-}
-
-void KeyWriter::actor(const Actor& actor) {
-  const auto at = std::ranges::find(context_.actors, actor);
-  number(static_cast<std::uint64_t>(at - context_.actors.begin()));
-  if (at == context_.actors.end()) context_.actors.push_back(actor);
+void KeyContext::write(ByteBuffer& out) const {
+  out.fixed(stamp.value);
+  out.number(actors.size());
+  for (const Actor& one : actors) {
+    out.fixed(one.node.value);
+    out.number(one.incarnation);
+  }
 }
 
 void KeyWriter::dot(const Dot& dot) {
   number(dot.sequence.value);
-  if (dot.sequence) actor(dot.actor);
+  if (!dot.sequence) return;
+  std::size_t at = 0;
+  while (at < context_.actors.size() && context_.actors[at] != dot.actor) ++at;
+  if (at == context_.actors.size()) context_.actors.push_back(dot.actor);
+  number(at);
 }
 
 void KeyWriter::vector(const VersionVector& vector) {
@@ -104,14 +118,21 @@ void KeyWriter::head(const KeyHead& head) {
     }
   }
   number(head.ttls().size());
-  for (const KeyTtl& ttl : head.ttls()) {
-    dot(ttl.dot);
-    number(zigzag(ttl.deadline));
-    number(zigzag(ttl.lease));
-    dot(ttl.string);
-    spans(ttl.held);
-    vector(ttl.expires);
-  }
+  for (const KeyTtl& one : head.ttls()) ttl(one, head);
+}
+
+void KeyWriter::ttl(const KeyTtl& ttl, const KeyHead& head) {
+  unsigned flags = ttl.lease != 0 ? TtlFlag::kLease : 0;
+  if (ttl.string) flags |= ttl.string == ttl.dot ? TtlFlag::kOwnString : TtlFlag::kOtherString;
+  if (ttl.held != head.undeleted()) flags |= TtlFlag::kHeld;
+  if (ttl.is_unverified_expiry()) flags |= TtlFlag::kExpires;
+  dot(ttl.dot);
+  number(zigzag(ttl.deadline));
+  number(flags);
+  if ((flags & TtlFlag::kLease) != 0) number(zigzag(ttl.lease));
+  if ((flags & TtlFlag::kOtherString) != 0) dot(ttl.string);
+  if ((flags & TtlFlag::kHeld) != 0) spans(ttl.held);
+  if ((flags & TtlFlag::kExpires) != 0) vector(ttl.expires);
 }
 
 void KeyWriter::upkeep(const KeyUpkeep& upkeep) {
@@ -126,9 +147,12 @@ void KeyWriter::upkeep(const KeyUpkeep& upkeep) {
 }
 
 void KeyWriter::summary(const CellSummary& summary) {
+  const bool lists_live = summary.live != summary.writes;
+  number((lists_live ? SummaryFlag::kLive : 0) |
+         (summary.tombstones.empty() ? 0 : SummaryFlag::kTombstones));
   spans(summary.writes);
-  spans(summary.live);
-  spans(summary.tombstones);
+  if (lists_live) spans(summary.live);
+  if (!summary.tombstones.empty()) spans(summary.tombstones);
 }
 
 void KeyWriter::cells(const CellMap& cells) {
@@ -147,7 +171,7 @@ void KeyWriter::cell(const KeyCell& cell) {
   if (reg.value) flags |= CellFlag::kValue;
   if (reg.origin)
     flags |= reg.origin == reg.tag.dot ? CellFlag::kOwnOrigin : CellFlag::kOtherOrigin;
-  put_u8(body_, flags);
+  number(flags);
   if (reg.tag.dot) {
     if (context_.stamp == Stamp()) context_.stamp = reg.tag.stamp;
     number(zigzag(static_cast<std::int64_t>(reg.tag.stamp.value - context_.stamp.value)));
@@ -167,10 +191,10 @@ void KeyWriter::slot(const KeySlot& slot) {
   std::uint8_t flags = slot.totals.empty() ? 0 : SlotFlag::kTotals;
   if (slot.removed) flags |= slot.is_removed() ? SlotFlag::kAllRemoved : SlotFlag::kPartlyRemoved;
   if (slot.kind_at) flags |= SlotFlag::kKind;
-  put_u8(body_, flags);
+  number(flags);
   if ((flags & SlotFlag::kPartlyRemoved) != 0) position(slot.removed);
   if (slot.kind_at) {
-    put_u8(body_, std::to_underlying(slot.kind));
+    number(std::to_underlying(slot.kind));
     position(slot.kind_at);
   }
   if (slot.totals.empty()) return;
@@ -233,37 +257,45 @@ DotSpans KeyReader::spans() {
     const Dot last = dot();
     const DotSpan span{last.actor, before(last.sequence), last.sequence};
     require(!span.empty() && (!previous || previous < Dot{span.actor, span.after}));
-    all.add(span);
+    all.append(span);
     previous = last;
   }
   return all;
 }
 
 KeyHead KeyReader::head() {
-  std::vector<KeyHead::Writer> writers;
+  KeyHead::Writers writers;
   for (std::uint64_t left = count(); left > 0 && in_.ok(); --left) {
     const auto [actor, last] = dot();
     require(static_cast<bool>(last));
     const std::uint8_t flags = read_flags(in_, 31);
-    KeyHead::Writer& one = writers.emplace_back(actor, last, Sequence(), before(last));
+    KeyHead::Writer& one = writers.push_back({actor, last, {}, before(last)});
     if ((flags & 1) != 0) one.expired = before(last);
     if ((flags & 2) != 0) one.counted = before(last);
     if ((flags & 4) != 0) one.repaired = before(last);
     if ((flags & 8) != 0) one.deleted = before(last);
     if ((flags & 16) != 0) one.converted = before(last);
   }
-  std::vector<KeyTtl> ttls;
+  require(strictly_ascends(writers, &KeyHead::Writer::actor));
+  KeyHead head(std::move(writers), {});
   for (std::uint64_t left = count(); left > 0 && in_.ok(); --left) {
-    ttls.push_back({dot(), unzigzag(number()), unzigzag(number()), dot(), spans(), vector()});
-  }
-  require(strictly_ascends(writers, &KeyHead::Writer::actor) &&
-          strictly_ascends(ttls, &KeyTtl::dot));
-  if (!in_.ok()) return {};
-  KeyHead head(std::move(writers), std::move(ttls));
-  for (const KeyTtl& ttl : head.ttls()) {
-    require(ttl.dot && ttl.dot.sequence <= head.writer(ttl.dot.actor).last);
+    KeyTtl one = ttl(head);
+    require(one.dot && one.dot.sequence <= head.writer(one.dot.actor).last &&
+            (head.ttls().empty() || head.ttls().back().dot < one.dot));
+    if (in_.ok()) head.insert(std::move(one));
   }
   return head;
+}
+
+KeyTtl KeyReader::ttl(const KeyHead& writers) {
+  KeyTtl ttl{dot(), unzigzag(number())};
+  const unsigned flags = read_flags(in_, TtlFlag::kAll);
+  if ((flags & TtlFlag::kLease) != 0) ttl.lease = unzigzag(number());
+  if ((flags & TtlFlag::kOwnString) != 0) ttl.string = ttl.dot;
+  if ((flags & TtlFlag::kOtherString) != 0) ttl.string = dot();
+  ttl.held = (flags & TtlFlag::kHeld) != 0 ? spans() : writers.undeleted();
+  if ((flags & TtlFlag::kExpires) != 0) ttl.expires = vector();
+  return ttl;
 }
 
 KeyUpkeep KeyReader::upkeep() {
@@ -273,7 +305,13 @@ KeyUpkeep KeyReader::upkeep() {
   return upkeep;
 }
 
-CellSummary KeyReader::summary() { return {spans(), spans(), spans()}; }
+CellSummary KeyReader::summary() {
+  const unsigned flags = read_flags(in_, SummaryFlag::kAll);
+  CellSummary summary{spans(), {}, {}};
+  summary.live = (flags & SummaryFlag::kLive) != 0 ? spans() : summary.writes;
+  if ((flags & SummaryFlag::kTombstones) != 0) summary.tombstones = spans();
+  return summary;
+}
 
 CellMap KeyReader::cells() {
   CellMap all;
@@ -377,11 +415,10 @@ KeyState KeyReader::state() {
 
 std::string pack_key(const KeyState& state) {
   KeyContext context;
-  std::string body, bytes;
+  ByteBuffer head, body;
   KeyWriter(body, context).state(state);
-  context.write(bytes);
-  bytes.append(body);
-  return bytes;
+  context.write(head);
+  return concat(head.bytes(), body.bytes());
 }
 
 Result<KeyState> unpack_key(ByteView bytes) {

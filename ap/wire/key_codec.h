@@ -21,11 +21,11 @@ namespace capstan::ap {
 // Appends to `body`, and extends `context`.
 class KeyWriter {
  public:
-  KeyWriter(std::string& body, KeyContext& context) : body_(body), context_(context) {}
+  KeyWriter(ByteBuffer& body, KeyContext& context) : body_(body), context_(context) {}
 
-  void number(std::uint64_t value) { put_varint(body_, value); }
-  void fixed(std::uint64_t value) { put_u64(body_, value); }
-  void bytes(ByteView value) { put_bytes(body_, value); }
+  void number(std::uint64_t value) { body_.number(value); }
+  void fixed(std::uint64_t value) { body_.fixed(value); }
+  void bytes(ByteView value) { body_.field(value); }
   void state(const KeyState& state);
   void head(const KeyHead& head);
   void upkeep(const KeyUpkeep& upkeep);
@@ -34,13 +34,13 @@ class KeyWriter {
   void summary(const CellSummary& summary);
 
  private:
-  void actor(const Actor& actor);
   void dot(const Dot& dot);
   void vector(const VersionVector& vector);
   void spans(const DotSpans& spans);
+  void ttl(const KeyTtl& ttl, const KeyHead& head);
   void slot(const KeySlot& slot);
 
-  std::string& body_;
+  ByteBuffer& body_;
   KeyContext& context_;
 };
 
@@ -70,6 +70,7 @@ class KeyReader {
   Dot dot();
   VersionVector vector();
   DotSpans spans();
+  KeyTtl ttl(const KeyHead& writers);
   KeyPart part(bool has_string);
   KeySlot slot();
   Amount amount();

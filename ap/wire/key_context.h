@@ -2,8 +2,7 @@
 // actor by its position here, and a timestamp is the difference to this one.
 #pragma once
 
-#include <string>
-
+#include "ap/wire/byte_buffer.h"
 #include "core/util/coding.h"
 #include "crdt/kernel_lww.h"
 #include "crdt/key/short_list.h"
@@ -15,7 +14,7 @@ struct KeyContext {
   Stamp stamp;
 
   static KeyContext read(Reader& in);
-  void write(std::string& out) const;
+  void write(ByteBuffer& out) const;
 };
 
 }  // namespace capstan::ap

@@ -88,17 +88,15 @@ std::shared_ptr<const KeyState> read_key_state(Reader& in, const KeyContext& con
 
 void put_key_items(std::string& out, const std::vector<CellState>& cells, std::size_t count) {
   KeyContext context;
-  std::string items, state;
+  ByteBuffer head, items;
   for (const CellState& cell : cells) {
     if (!cell.state) continue;
-    state.clear();
-    KeyWriter(state, context).state(*cell.state);
-    put_bytes(items, cell.key);
-    put_bytes(items, state);
+    items.field(cell.key);
+    items.field_of([&] { KeyWriter(items, context).state(*cell.state); });
   }
-  context.write(out);
-  put_varint(out, count);
-  out.append(items);
+  context.write(head);
+  head.number(count);
+  out.append(head.bytes()).append(items.bytes());
 }
 
 void read_key_items(Reader& in, std::vector<CellState>& cells) {
@@ -342,9 +340,9 @@ std::size_t DeltaPacker::add(ByteView key, const KeyState& state, Stamp stamp, b
   const std::size_t before = updates_.size();
   add_head(kKeyUpdate | (ends ? 16U : 0), stamp, key);
   KeyWriter(state_, context_).state(state);
-  put_bytes(updates_, state_);
+  put_bytes(updates_, state_.bytes());
+  if (state_.size() > kKeptBytesMax) state_ = ByteBuffer();
   state_.clear();
-  if (state_.capacity() > kKeptBytesMax) state_.shrink_to_fit();
   ++count_;
   return updates_.size() - before;
 }
@@ -375,7 +373,9 @@ std::string DeltaPacker::finish(const Delta& delta) {
   put_vector(out, delta.deps);
   if (delta.past_lives != 0) put_u64(out, delta.past_lives);
   put_ahead(out, delta.ahead);
-  if (has_keys) std::exchange(context_, {}).write(out);
+  if (has_keys) std::exchange(context_, {}).write(state_);
+  out.append(state_.bytes());
+  state_.clear();
   put_varint(out, std::exchange(count_, 0));
   out.append(updates_);
   last_ms_ = 0;

@@ -84,7 +84,8 @@ class DeltaPacker {
  private:
   void add_head(unsigned flags, Stamp stamp, ByteView key);
 
-  std::string updates_, state_;
+  std::string updates_;
+  ByteBuffer state_;    // empty between two calls
   KeyContext context_;  // of all states
   std::uint64_t count_ = 0;
   std::int64_t last_ms_ = 0;

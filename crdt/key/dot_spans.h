@@ -31,12 +31,18 @@ class DotSpans {
     for (const auto& [actor, last] : vector.entries()) spans_.push_back({actor, {}, last});
   }
 
+  // The span must follow all others, with a gap.
+  void append(const DotSpan& span) {
+    if (!span.empty()) spans_.push_back(span);
+  }
   void add(const DotSpan& span) {
-    if (span.empty()) return;
-    if (spans_.empty() || precedes(spans_.back(), span)) return spans_.push_back(span);
+    if (span.empty() || spans_.empty() || precedes(spans_.back(), span)) return append(span);
     DotSpan* const first =
         std::ranges::find_if(spans_, [&](const DotSpan& one) { return !precedes(one, span); });
-    if (precedes(span, *first)) return spans_.insert(first, span);
+    if (precedes(span, *first)) {
+      spans_.insert(first, span);
+      return;
+    }
     DotSpan* end = first + 1;
     while (end != spans_.end() && !precedes(span, *end)) ++end;
     *first = {span.actor, std::min(span.after, first->after), std::max(span.last, end[-1].last)};
@@ -44,11 +50,9 @@ class DotSpans {
   }
   // Also adds the dots between `span` and its actor's span. No actor may have two spans.
   void widen(const DotSpan& span) {
-    if (span.empty()) return;
+    if (span.empty() || spans_.empty()) return append(span);
     DotSpan* const at = std::ranges::lower_bound(spans_, span.actor, {}, &DotSpan::actor);
-    if (at == spans_.end()) {
-      spans_.push_back(span);
-    } else if (at->actor != span.actor) {
+    if (at == spans_.end() || at->actor != span.actor) {
       spans_.insert(at, span);
     } else {
       *at = {span.actor, std::min(span.after, at->after), std::max(span.last, at->last)};
@@ -96,7 +100,7 @@ class DotSpans {
     return a.actor < b.actor || (a.actor == b.actor && a.last < b.after);
   }
 
-  ShortList<DotSpan, 2> spans_;
+  ShortList<DotSpan, 3> spans_;
 };
 
 }  // namespace capstan

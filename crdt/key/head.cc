@@ -1,7 +1,6 @@
 #include "crdt/key/head.h"
 
 #include <algorithm>
-#include <span>
 #include <tuple>
 #include <utility>
 
@@ -21,14 +20,9 @@ void join_ttl(KeyTtl& ours, const KeyTtl& theirs) {
 
 }  // namespace
 
-KeyHead::Writer KeyHead::writer(const Actor& actor) const {
-  const auto at = std::ranges::lower_bound(writers_, actor, {}, &Writer::actor);
-  return at != writers_.end() && at->actor == actor ? *at : Writer{actor};
-}
-
 KeyHead::Writer& KeyHead::listed(const Actor& actor) {
   const auto at = std::ranges::lower_bound(writers_, actor, {}, &Writer::actor);
-  return at != writers_.end() && at->actor == actor ? *at : *writers_.insert(at, {actor});
+  return at != writers_.end() && at->actor == actor ? *at : writers_.insert(at, {actor});
 }
 
 const KeyTtl* KeyHead::find(const Dot& ttl) const {
@@ -49,8 +43,10 @@ bool KeyHead::is_covered_by(const VersionVector& vector) const {
 }
 
 bool KeyHead::has_expiry() const {
-  return std::ranges::any_of(writers_, [](const Writer& one) { return bool(one.expired); }) ||
-         std::ranges::any_of(ttls_, &KeyTtl::is_unverified_expiry);
+  bool has = false;
+  for (const Writer& one : writers_) has |= bool(one.expired);
+  for (const KeyTtl& ttl : ttls_) has |= ttl.is_unverified_expiry();
+  return has;
 }
 
 bool KeyHead::is_settled(KeyClock clock) const {
@@ -77,13 +73,23 @@ void KeyHead::raise(Sequence Writer::* position, const VersionVector& to) {
   }
 }
 
-DotSpans KeyHead::spans(bool ignores_unverified) const {
+DotSpans KeyHead::undeleted() const {
   DotSpans all;
-  // Without an expiry, a TTL holds only writes that are visible anyway.
-  const bool ttls_matter = has_expiry() || key_mutants::renewal_beats_delete;
+  for (const Writer& one : writers_) all.append({one.actor, one.cleared, one.last});
+  return all;
+}
+
+// Without an expiry, a TTL holds only writes that are visible anyway.
+DotSpans KeyHead::spans(bool ignores_unverified) const {
+  return has_expiry() || key_mutants::renewal_beats_delete ? spans_with_ttls(ignores_unverified)
+                                                           : undeleted();
+}
+
+DotSpans KeyHead::spans_with_ttls(bool ignores_unverified) const {
+  DotSpans all;
   for (const Writer& one : writers_) {
     Sequence hidden = std::max(one.expired, one.cleared);
-    for (const KeyTtl& ttl : ttls_matter ? ttls_ : std::span<const KeyTtl>()) {
+    for (const KeyTtl& ttl : ttls_) {
       if (ttl.is_unverified_expiry() && !ignores_unverified) {
         hidden = std::max(hidden, ttl.expires.of(one.actor));
         continue;
@@ -127,11 +133,13 @@ std::vector<Dot> KeyHead::edges() const {
 }
 
 const KeyTtl* KeyHead::deciding_ttl(const KeyRegister& own) const {
-  const Dot string = !ttls_.empty() && own.is_shown(visible()) ? own.origin : Dot();
+  const auto fits = [&](const KeyTtl& ttl) {
+    return ttl.string == own.origin || !own.origin || !own.is_shown(visible());
+  };
   const KeyTtl* latest = nullptr;
   for (const KeyTtl& ttl : ttls_) {
     if (ttl.is_unverified_expiry()) continue;
-    if (string && ttl.string != string && !key_mutants::ttl_fits_any_string) continue;
+    if (!fits(ttl) && !key_mutants::ttl_fits_any_string) continue;
     if (latest == nullptr ||
         std::tie(ttl.deadline, ttl.lease) > std::tie(latest->deadline, latest->lease)) {
       latest = &ttl;
@@ -218,10 +226,9 @@ void KeyHead::join(const KeyHead& other, const VersionVector& we_saw,
                    const VersionVector& they_saw) {
   for (const Writer& theirs : other.writers_) {
     Writer& ours = listed(theirs.actor);
-    for (const auto at : {&Writer::last, &Writer::expired, &Writer::cleared, &Writer::counted,
-                          &Writer::deleted, &Writer::repaired, &Writer::converted}) {
-      ours.*at = std::max(ours.*at, theirs.*at);
-    }
+    const auto raise_to = [&](auto... at) { ((ours.*at = std::max(ours.*at, theirs.*at)), ...); };
+    raise_to(&Writer::last, &Writer::expired, &Writer::cleared, &Writer::counted, &Writer::deleted,
+             &Writer::repaired, &Writer::converted);
   }
   std::erase_if(ttls_, [&](const KeyTtl& ours) {
     return they_saw.covers(ours.dot) && other.find(ours.dot) == nullptr;
@@ -237,10 +244,11 @@ void KeyHead::join(const KeyHead& other, const VersionVector& we_saw,
 }
 
 void KeyHead::forget(const VersionVector& deleted, const DotSpans& stored) {
-  std::erase_if(writers_, [&](const Writer& one) {
+  const auto forgotten = std::ranges::remove_if(writers_, [&](const Writer& one) {
     return deleted.covers({one.actor, one.last}) &&
            std::ranges::count(stored, one.actor, &DotSpan::actor) == 0;
   });
+  writers_.erase(forgotten.begin(), forgotten.end());
 }
 
 }  // namespace capstan

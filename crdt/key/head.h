@@ -19,6 +19,7 @@
 //   H3  Visibility does not depend on a clock. A clock only decides when to write an expiry.
 #pragma once
 
+#include <algorithm>
 #include <cstdint>
 #include <limits>
 #include <utility>
@@ -68,14 +69,20 @@ class KeyHead {
     friend bool operator==(const Writer&, const Writer&) = default;
   };
 
+  using Writers = ShortList<Writer, 3>;
+
   KeyHead() = default;
   // Both must be sorted.
-  KeyHead(std::vector<Writer> writers, std::vector<KeyTtl> ttls)
+  KeyHead(Writers writers, std::vector<KeyTtl> ttls)
       : writers_(std::move(writers)), ttls_(std::move(ttls)) {}
 
-  const std::vector<Writer>& writers() const { return writers_; }  // by actor
-  const std::vector<KeyTtl>& ttls() const { return ttls_; }        // by dot
-  Writer writer(const Actor& actor) const;                         // zeros if it is not listed
+  const Writers& writers() const { return writers_; }        // by actor
+  const std::vector<KeyTtl>& ttls() const { return ttls_; }  // by dot
+  // Zeros if it is not listed.
+  Writer writer(const Actor& actor) const {
+    const Writer* at = std::ranges::lower_bound(writers_, actor, {}, &Writer::actor);
+    return at != writers_.end() && at->actor == actor ? *at : Writer{actor};
+  }
   VersionVector seen() const { return positions(&Writer::last); }
   VersionVector cleared() const { return positions(&Writer::cleared); }
   bool is_cleared(const Dot& dot) const { return dot.sequence <= writer(dot.actor).cleared; }
@@ -89,6 +96,8 @@ class KeyHead {
   // Whether the clock leaves the head as it is, whichever TTL decides.
   bool is_settled(KeyClock clock) const;
 
+  // The writes that no delete has seen. All of them are visible if no expiry is listed.
+  DotSpans undeleted() const;
   DotSpans visible() const { return spans(false); }
   // Also the writes that only an unverified expiry hides. A replica must keep their values.
   DotSpans retained() const { return spans(true); }
@@ -109,6 +118,8 @@ class KeyHead {
   void record_repair(const Dot& dot);
   void record_conversion(const Dot& dot);
   void clear(const VersionVector& writes);
+  // Adds a TTL as it is, beside the others.
+  void insert(KeyTtl ttl);
   // Removes the TTLs, and keeps the unverified expiries.
   void remove_ttls();
   // Replaces the TTLs. The new one holds all visible writes.
@@ -130,9 +141,9 @@ class KeyHead {
   VersionVector positions(Sequence Writer::* position) const;
   void raise(Sequence Writer::* position, const VersionVector& to);
   DotSpans spans(bool ignores_unverified) const;
-  void insert(KeyTtl ttl);
+  DotSpans spans_with_ttls(bool ignores_unverified) const;
 
-  std::vector<Writer> writers_;
+  Writers writers_;
   std::vector<KeyTtl> ttls_;
 };
 

@@ -303,8 +303,8 @@ bool ReplicatedKey::reserve(const Arrival& arrival) {
   return true;
 }
 
-void ReplicatedKey::take_head(KeyHead head) {
-  head_ = std::move(head);
+// Call this after each join of the head, which can restore hidden writes.
+void ReplicatedKey::narrow_snapshot() {
   if (upkeep_.snapshot && !key_mutants::restored_write_collected) {
     upkeep_.snapshot->hidden.meet(head_.hidden_prefix());
   }
@@ -330,7 +330,7 @@ void ReplicatedKey::finish_join(KeyCell& cell, const KeyHead& theirs, const KeyH
 // Nothing is concurrent with the delta, and nothing has expired, so no write can lose.
 void ReplicatedKey::join_successor(const Arrival& arrival) {
   head_.join(arrival.state.head, arrival.we_saw, arrival.they_saw);
-  take_head(std::exchange(head_, {}));
+  narrow_snapshot();
   for (const auto& [element, other] : arrival.state.cells) {
     const KeyCell& ours = cells_.get(element);
     KeyCell cell = ours;
@@ -356,9 +356,8 @@ std::vector<KeyLoss> ReplicatedKey::join(const Arrival& arrival) {
     return {};
   }
   const KeyHead ours = before;
-  KeyHead joined = head_;
-  joined.join(arrival.state.head, arrival.we_saw, arrival.they_saw);
-  take_head(std::move(joined));
+  head_.join(arrival.state.head, arrival.we_saw, arrival.they_saw);
+  narrow_snapshot();
   KeyLosses losses({ours, arrival.we_saw}, {arrival.state.head, arrival.they_saw}, head_);
   join_cells(arrival, head_, losses);
   return std::move(losses).take();
@@ -383,7 +382,8 @@ ReplicatedKey::Receipt ReplicatedKey::merge(const Arrival& arrival, const Dot& d
     receipt.wrote = !state.continues();
     if (state.continues()) receipt.visible = merged.head.visible();
   }
-  take_head(receipt.wrote ? merged.head : joined);
+  head_ = receipt.wrote ? merged.head : joined;
+  narrow_snapshot();
   KeyLosses losses({settled_head(ours, dot, clock), arrival.we_saw},
                    {settled_head(theirs, dot, clock), arrival.they_saw}, merged.head);
   join_cells(arrival, receipt.visible ? merged.head : head_, losses);
@@ -401,6 +401,7 @@ void ReplicatedKey::join_cells(const Arrival& arrival, const KeyHead& result, Ke
     KeyCell cell = ours;
     cell.join(other, arrival.we_saw, arrival.they_saw);
     losses.compare(element, ours, other, cell);
+    if (other.empty() && cell == ours) return;  // a scan may also have skipped it
     finish_join(cell, arrival.state.head, result);
     if (cell != ours) changes.emplace_back(element, std::move(cell));
   };

@@ -194,7 +194,7 @@ class ReplicatedKey {
  private:
   friend class KeyCommand;
 
-  void take_head(KeyHead head);
+  void narrow_snapshot();
   std::vector<Dot> edges() const;
   const KeyHead& head_before(const Arrival& arrival) const;
   void join_cells(const Arrival& arrival, const KeyHead& result, KeyLosses& losses);

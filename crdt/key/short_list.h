@@ -7,10 +7,11 @@
 #pragma once
 
 #include <algorithm>
-#include <array>
 #include <cstddef>
+#include <cstdint>
+#include <memory>
 #include <type_traits>
-#include <vector>
+#include <utility>
 
 namespace capstan {
 
@@ -19,38 +20,46 @@ class ShortList {
   static_assert(std::is_trivially_copyable_v<T>);
 
  public:
-  bool empty() const { return size() == 0; }
-  std::size_t size() const { return heap_.empty() ? size_ : heap_.size(); }
-  T* begin() { return heap_.empty() ? inline_.data() : heap_.data(); }
-  T* end() { return begin() + size(); }
-  const T* begin() const { return heap_.empty() ? inline_.data() : heap_.data(); }
-  const T* end() const { return begin() + size(); }
-  const T& operator[](std::size_t at) const { return begin()[at]; }
-  const T& back() const { return end()[-1]; }
+  ShortList() = default;
+  ShortList(const ShortList& other) { append(other); }
+  ShortList(ShortList&& other) noexcept { take(other); }
+  ShortList& operator=(const ShortList& other) {
+    if (this == &other) return *this;
+    size_ = 0;
+    append(other);
+    return *this;
+  }
+  ShortList& operator=(ShortList&& other) noexcept {
+    if (this != &other) take(other);
+    return *this;
+  }
+  ~ShortList() { release(); }
 
-  // Takes effect only on the heap.
+  bool empty() const { return size_ == 0; }
+  std::size_t size() const { return size_; }
+  T* begin() { return data_; }
+  T* end() { return data_ + size_; }
+  const T* begin() const { return data_; }
+  const T* end() const { return data_ + size_; }
+  const T& operator[](std::size_t at) const { return data_[at]; }
+  const T& front() const { return data_[0]; }
+  const T& back() const { return data_[size_ - 1]; }
+
   void reserve(std::size_t count) {
-    if (count > kInline) heap_.reserve(count);
+    if (count > capacity_) grow(count);
   }
-  void push_back(T value) {
-    if (heap_.empty() && size_ < kInline) {
-      inline_[size_++] = value;
-    } else {
-      push_to_heap(value);
-    }
+  T& push_back(T value) {
+    if (size_ == capacity_) grow(2 * size());
+    return *std::construct_at(data_ + size_++, value);
   }
-  void insert(const T* before, T value) {
-    const auto at = before - begin();
-    push_back(value);
-    std::rotate(begin() + at, end() - 1, end());
+  T& insert(const T* before, T value) {
+    const auto position = before - begin();
+    T* at = &push_back(value);
+    for (; at != begin() + position; --at) *at = at[-1];
+    return *at = value;
   }
   void erase(T* first, T* last) {
-    const auto left = static_cast<std::size_t>(std::copy(last, end(), first) - begin());
-    if (heap_.empty()) {
-      size_ = left;
-    } else {
-      heap_.resize(left);
-    }
+    size_ = static_cast<std::uint32_t>(std::copy(last, end(), first) - begin());
   }
 
   friend bool operator==(const ShortList& a, const ShortList& b) {
@@ -58,15 +67,42 @@ class ShortList {
   }
 
  private:
-  [[gnu::noinline]] void push_to_heap(T value) {
-    if (heap_.empty()) heap_.assign(inline_.begin(), inline_.end());
+  union Slots {
+    Slots() : unused() {}
+
+    char unused;
+    T values[kInline];
+  };
+
+  void append(const ShortList& other) {
+    for (const T& value : other) push_back(value);
+  }
+  void take(ShortList& other) {
     size_ = 0;
-    heap_.push_back(value);
+    if (other.capacity_ == kInline) {
+      append(other);
+    } else {
+      release();
+      data_ = std::exchange(other.data_, other.inline_.values);
+      capacity_ = std::exchange(other.capacity_, kInline);
+      size_ = other.size_;
+    }
+    other.size_ = 0;
+  }
+  void release() {
+    if (capacity_ != kInline) std::allocator<T>().deallocate(data_, capacity_);
+  }
+  [[gnu::noinline]] void grow(std::size_t capacity) {
+    T* const heap = std::allocator<T>().allocate(capacity);
+    std::uninitialized_copy(begin(), end(), heap);
+    release();
+    data_ = heap;
+    capacity_ = static_cast<std::uint32_t>(capacity);
   }
 
-  std::array<T, kInline> inline_ = {};
-  std::size_t size_ = 0;  // of the inline values
-  std::vector<T> heap_;
+  Slots inline_;
+  T* data_ = inline_.values;
+  std::uint32_t size_ = 0, capacity_ = kInline;
 };
 
 }  // namespace capstan

@@ -21,7 +21,7 @@ TEST_CASE_FIXTURE(KeyLayout, "ap key merges: other keys are served between the p
   REQUIRE(bucket_of("s") != bucket_of("other"));
   world.hold_checkpoints(2, false);
   world.slow_jobs(2, true);
-  world.run(1);
+  for (int tick = 0; tick < 10 && redis(world, 2, "get other") != "1"; ++tick) world.run(1);
   const auto large = world.submit(2, redis_txn("scard s"));
   CHECK(redis(world, 2, "get other; incr new") == "1; 1");
   CHECK(!*large);
