@@ -8,10 +8,11 @@
 
 #include "ap/engine/mutants.h"
 #include "ap/legacy/replica_data.h"
+#include "ap/legacy/row_replica.h"
 #include "datatypes/data_budget.h"
 #include "datatypes/data_elements.h"
 
-namespace capstan::ap {
+namespace capstan::ap::legacy {
 namespace {
 
 // An expiry row with this time is suspended, and its lease field holds the deadline.
@@ -122,9 +123,9 @@ DataResult edit_suspended_string(Replica& replica, const Table& table, const Dat
     has_written = true;
     const CellPart old = written_before(cell, suspension->since);
     if (suspension->replaces_register_of(cell) || old.empty() || mutants::edit_omits_mark) return;
-    std::optional<ExpiryMark> mark = replica.new_mark(key, suspension->deadline());
+    std::optional<ExpiryMark> mark = rows_of(replica).new_mark(key, suspension->deadline());
     if (mark) mark->unanswered = true;
-    replica.expire_part(key, cell, old, mark);
+    rows_of(replica).expire_part(key, cell, old, mark);
   };
   store.call_before_put(mark_old_string);
   DataResult result = run_data(budget, store, request);
@@ -141,12 +142,12 @@ void expire_old_contents(Replica& replica, ReplicaData& store, const std::string
   // The edit has marked the old string. Another mark would no longer name it.
   bool needs_own_mark = !suspension.replaces_register_of(own);
   if (!needs_own_mark) store.put(key, text_after_expiry(own, key, suspension));
-  std::optional<ExpiryMark> mark = replica.new_mark(key, suspension.deadline());
+  std::optional<ExpiryMark> mark = rows_of(replica).new_mark(key, suspension.deadline());
   const auto expire = [&](const std::string& row, bool always) {
     const Cell cell = replica.load(row).value_or(Cell());
     const CellPart old = written_before(cell, suspension.since);
     if (!always && old.empty()) return;
-    replica.expire_part(row, cell, old, mark);
+    rows_of(replica).expire_part(row, cell, old, mark);
     needs_own_mark = true;
   };
   data::each_row(store, key, [&](const std::string& row) {
@@ -200,7 +201,7 @@ DataResult run_deferring_expiry(Replica& replica, const Table& table, const Data
 }
 
 void resolve_deferred_expiry(Replica& replica, const Table& table) {
-  if (!replica.moments().any()) return;
+  if (!rows_of(replica).moments().any()) return;
   std::vector<std::string> keys;
   each_ending(table, kSuspended, kSuspended, [&](ByteView key, std::int64_t) {
     keys.emplace_back(key);
@@ -220,4 +221,4 @@ void resolve_deferred_expiry(Replica& replica, const Table& table) {
   }
 }
 
-}  // namespace capstan::ap
+}  // namespace capstan::ap::legacy

@@ -15,7 +15,7 @@
 #include "core/api/request.h"
 #include "datatypes/data_command.h"
 
-namespace capstan::ap {
+namespace capstan::ap::legacy {
 
 // Whether the command deletes or overwrites the key at `index` of its arguments, whatever it holds.
 bool replaces_key(const DataCommand& command, const DataCommand::Args& args, std::size_t index);
@@ -27,4 +27,4 @@ DataResult run_deferring_expiry(Replica& replica, const Table& table, const Data
 // Decides every suspended TTL by the replica's current time.
 void resolve_deferred_expiry(Replica& replica, const Table& table);
 
-}  // namespace capstan::ap
+}  // namespace capstan::ap::legacy

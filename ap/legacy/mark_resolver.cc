@@ -5,18 +5,19 @@
 #include <vector>
 
 #include "ap/engine/mutants.h"
+#include "ap/legacy/row_replica.h"
 #include "ap/replica/moment.h"
 #include "core/util/check.h"
 #include "datatypes/element.h"
 
-namespace capstan::ap {
+namespace capstan::ap::legacy {
 
 // The rows of one key leave together, unless they are far more than the limit.
 void MarkResolver::send_answers() {
   constexpr std::size_t kBytesAtOnce = std::size_t{256} << 10, kRowBytes = 512;
   constexpr std::size_t kKeyBytesAtOnce = 32 * kBytesAtOnce;
   if (replica_.is_publishing()) return;
-  const std::set<MarkIndex::Unsent>& unsent = replica_.marks().unsent();
+  const std::set<MarkIndex::Unsent>& unsent = rows_of(replica_).marks().unsent();
   std::string owner;
   for (std::size_t bytes = 0; !unsent.empty() && bytes < kKeyBytesAtOnce;) {
     const MarkIndex::Unsent next = *unsent.begin();
@@ -24,7 +25,7 @@ void MarkResolver::send_answers() {
       if (bytes >= kBytesAtOnce) return;
       replica_.cut_if_large();
     }
-    bytes += kRowBytes + next.row.size() + replica_.answer_marks(next.row);
+    bytes += kRowBytes + next.row.size() + rows_of(replica_).answer_marks(next.row);
     CAPSTAN_ASSERT(!unsent.contains(next));
   }
 }
@@ -32,8 +33,9 @@ void MarkResolver::send_answers() {
 // A row whose marks are not all stable gets another notice with the last of them.
 void MarkResolver::finalize_stable(Micros delay, std::size_t& left) {
   const Micros now = replica_.time().monotonic;
-  for (std::string& row : replica_.marks().take_stable()) stable_.emplace_back(now, std::move(row));
-  if (replica_.is_publishing() || !replica_.marks().unsent().empty()) return;
+  for (std::string& row : rows_of(replica_).marks().take_stable())
+    stable_.emplace_back(now, std::move(row));
+  if (replica_.is_publishing() || !rows_of(replica_).marks().unsent().empty()) return;
   const auto is_stable = [&](const Sibling& one) {
     return !one.value || replica_.trimmed().covers(one.dot);
   };
@@ -42,14 +44,14 @@ void MarkResolver::finalize_stable(Micros delay, std::size_t& left) {
     stable_.pop_front();
     const std::optional<Cell> cell = replica_.load(row);
     if (!cell || !cell->marked || !std::ranges::all_of(cell->siblings.all(), is_stable)) continue;
-    replica_.finalize_marks(row);
+    rows_of(replica_).finalize_marks(row);
     replica_.cut_if_large();
   }
 }
 
 bool MarkResolver::is_marked(const std::string& key) const {
   bool marked = false;
-  if (!replica_.marks().any()) return false;
+  if (!rows_of(replica_).marks().any()) return false;
   table_.show(Space::kCell, key, [&](ByteView cell) { marked = ap::is_marked(cell); });
   return marked;
 }
@@ -64,12 +66,12 @@ void MarkResolver::discard(const std::string& key) {
                   return true;
                 });
   }
-  for (const std::string& row : rows) replica_.finalize_marks(row);
-  replica_.finalize_marks(key);
+  for (const std::string& row : rows) rows_of(replica_).finalize_marks(row);
+  rows_of(replica_).finalize_marks(key);
 }
 
 bool MarkResolver::awaits_contents(const KeyBounds& bounds, bool quorum_only) const {
-  const std::set<std::string>& awaited = replica_.marks().awaited();
+  const std::set<std::string>& awaited = rows_of(replica_).marks().awaited();
   for (auto key = awaited.lower_bound(bounds.from); key != awaited.end(); ++key) {
     if (bounds.single ? *key != bounds.from : !bounds.contains(*key)) break;
     const auto counts = [&](const Moment& time) {
@@ -80,4 +82,4 @@ bool MarkResolver::awaits_contents(const KeyBounds& bounds, bool quorum_only) co
   return false;
 }
 
-}  // namespace capstan::ap
+}  // namespace capstan::ap::legacy

@@ -13,7 +13,7 @@
 #include "ap/replica/replica.h"
 #include "core/api/key_range.h"
 
-namespace capstan::ap {
+namespace capstan::ap::legacy {
 
 class MarkResolver {
  public:
@@ -38,4 +38,4 @@ class MarkResolver {
   std::deque<std::pair<Micros, std::string>> stable_;  // with the monotonic time of the notice
 };
 
-}  // namespace capstan::ap
+}  // namespace capstan::ap::legacy

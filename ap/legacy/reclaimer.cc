@@ -12,12 +12,13 @@
 #include "ap/engine/leases.h"
 #include "ap/engine/mutants.h"
 #include "ap/legacy/replica_data.h"
+#include "ap/legacy/row_replica.h"
 #include "ap/replica/key_prefetch.h"
 #include "datatypes/data_elements.h"
 #include "datatypes/data_expiry.h"
 #include "datatypes/key_removal.h"
 
-namespace capstan::ap {
+namespace capstan::ap::legacy {
 namespace {
 
 // A replica waits this long for the seals of other replicas, or for their sweep.
@@ -49,7 +50,7 @@ void Reclaimer::forget(const std::string& key) {
 }
 
 void Reclaimer::take_notices() {
-  SealNotices notices = replica_.take_seal_notices();
+  SealNotices notices = rows_of(replica_).take_seal_notices();
   for (auto& [key, seal] : notices.unstored) {
     Sweep& sweep = schedule(key, 0);
     sweep.kept.push_back(std::move(seal));
@@ -89,7 +90,7 @@ void Reclaimer::deleted(const std::string& key) {
 }
 
 void Reclaimer::resume() {
-  if (!replica_.moments().any()) return;
+  if (!rows_of(replica_).moments().any()) return;
   each_ending(table_, 0, 0, [&](ByteView name, std::int64_t) {
     const std::string key(name);
     if (!is_element(key) && !is_scheduled(key)) schedule(key, kSweepGrace);
@@ -99,7 +100,7 @@ void Reclaimer::resume() {
 
 KeyCount Reclaimer::deleted_keys() const {
   KeyCount count;
-  if (!replica_.moments().any()) return count;
+  if (!rows_of(replica_).moments().any()) return count;
   std::vector<std::string> keys;
   each_ending(table_, 0, 0, [&](ByteView key, std::int64_t) {
     if (!is_element(key)) keys.emplace_back(key);
@@ -123,7 +124,7 @@ std::optional<KeyCount> Reclaimer::deleted_keys_if_few() const {
 // ---- Causes of a sweep --------------------------------------------------------------------------
 
 bool Reclaimer::expire(Micros upto) {
-  if (!replica_.moments().any()) return false;
+  if (!rows_of(replica_).moments().any()) return false;
   // An expiry row can be merged before its key. It would look like the TTL of a replaced value.
   if (replica_.is_publishing() && !mutants::expiry_during_sync) return false;
   take_notices();
@@ -135,7 +136,8 @@ bool Reclaimer::expire(Micros upto) {
   if (mutants::expiry_ignores_writes) expired_at_ = before;
   const std::size_t allowed = kExpiriesMin + (before.value - expired_at_.value) / 2;
   const std::size_t listed = std::min(allowed + sweeps_.size(), 2 * kRowsPerIteration);
-  const std::vector<std::string> keys = replica_.moments().due(upto / kMillisecond, {}, listed);
+  const std::vector<std::string> keys =
+      rows_of(replica_).moments().due(upto / kMillisecond, {}, listed);
   KeyPrefetch prefetch(table_, keys);
   const auto is_spent = [&] { return replica_.revision().value - before.value >= 2 * allowed; };
   for (const std::string& key : keys) {
@@ -161,7 +163,7 @@ bool Reclaimer::expire(Micros upto) {
 ExpiryStandby::RowsByKey Reclaimer::first_overdue(Micros upto) const {
   ExpiryStandby::RowsByKey rows;
   for (const std::string& key :
-       replica_.moments().due(upto / kMillisecond, {}, ExpiryStandby::kBacklogKeys)) {
+       rows_of(replica_).moments().due(upto / kMillisecond, {}, ExpiryStandby::kBacklogKeys)) {
     rows[key] = 1 + (is_client_collection(key) ? tally_of(table_, key) : element_rows(key));
   }
   return rows;
@@ -207,8 +209,9 @@ void Reclaimer::run(const std::string& key) {
 // ---- Writes to a hidden key ---------------------------------------------------------------------
 
 bool Reclaimer::may_have_work() const {
-  return !sweeps_.empty() || replica_.has_seal_notices() || replica_.marks().any() ||
-         replica_.moments().maybe_due(replica_.wall() / kMillisecond);
+  return !sweeps_.empty() || rows_of(replica_).has_seal_notices() ||
+         rows_of(replica_).marks().any() ||
+         rows_of(replica_).moments().maybe_due(replica_.wall() / kMillisecond);
 }
 
 std::uint64_t Reclaimer::element_rows(const std::string& key) const {
@@ -228,13 +231,13 @@ bool Reclaimer::has_only_ttl(const std::string& key) const {
   Executed nothing;
   const ReplicaData store(replica_, table_, nothing);
   return store.expires() && store.has(expiry_name(key)) && !store.has(key) &&
-         !data::has_collection(store, key) && !replica_.marks().awaited().contains(key);
+         !data::has_collection(store, key) && !rows_of(replica_).marks().awaited().contains(key);
 }
 
 std::optional<Reclaimer::Step> Reclaimer::step_before_write(const std::string& key) {
   if (!may_have_work()) return std::nullopt;
   take_notices();
-  const std::optional<Moment> latest = replica_.expiry_of(key);
+  const std::optional<Moment> latest = rows_of(replica_).expiry_of(key);
   if (!latest) return std::nullopt;
   // ap/legacy/deferred_expiry.h handles a deadline that only an unverified clock has reached.
   const bool expired = has_open_expired(latest, replica_.time().earliest);
@@ -329,7 +332,7 @@ std::optional<ExpiryMark> Reclaimer::tentative_mark(const std::string& key, cons
     if (step.ends(time)) deadline = std::max(deadline, time.ms);
   }
   const Cell times = replica_.load(expiry_name(key)).value_or(Cell());
-  const bool is_awaited = replica_.marks().awaited().contains(key);
+  const bool is_awaited = rows_of(replica_).marks().awaited().contains(key);
   if (is_awaited && !step.all) {
     // The new marks include the old ones, which the renewal must still overrule.
     const Cell own = replica_.load(key).value_or(Cell());
@@ -339,7 +342,7 @@ std::optional<ExpiryMark> Reclaimer::tentative_mark(const std::string& key, cons
   const bool is_final = !is_needed && !is_awaited && is_stable(times) &&
                         replica_.complete_until() / kMillisecond >= deadline &&
                         !ends_missed_renewal(key, step);
-  return is_final ? std::nullopt : replica_.new_mark(key, deadline);
+  return is_final ? std::nullopt : rows_of(replica_).new_mark(key, deadline);
 }
 
 bool Reclaimer::take_step(const std::string& key, const Step& step) {
@@ -401,7 +404,7 @@ bool Reclaimer::remove_rows(const std::string& key, Sweep& sweep, const Step& st
     if (mark) {
       has_marked = true;
       mark->unanswered = is_key;
-      replica_.expire_part(name, cell, removed, mark);
+      rows_of(replica_).expire_part(name, cell, removed, mark);
     } else if (step.all) {
       replica_.end(name);
     } else {
@@ -456,4 +459,4 @@ void Reclaimer::clear_expiry_row(const std::string& key, bool all) {
   }
 }
 
-}  // namespace capstan::ap
+}  // namespace capstan::ap::legacy

@@ -27,10 +27,10 @@
 #include "ap/engine/expiry_standby.h"
 #include "ap/engine/key_count.h"
 #include "ap/legacy/mark_resolver.h"
-#include "ap/replica/replica.h"
+#include "ap/legacy/row_replica.h"
 #include "datatypes/request_budget.h"
 
-namespace capstan::ap {
+namespace capstan::ap::legacy {
 
 class Reclaimer {
  public:
@@ -133,4 +133,4 @@ class Reclaimer {
   std::set<std::pair<Micros, std::string>> queue_;  // each sweep, by its due time
 };
 
-}  // namespace capstan::ap
+}  // namespace capstan::ap::legacy

@@ -6,15 +6,16 @@
 #include <string>
 #include <vector>
 
+#include "ap/legacy/row_replica.h"
 #include "ap/wire/mutants.h"
 #include "core/util/sliced_task.h"
 #include "datatypes/data_elements.h"
 
-namespace capstan::ap {
+namespace capstan::ap::legacy {
 
 // A key that only looks empty keeps its deadline for the contents that are on their way.
 void ReplicaData::erase(const std::string& name) {
-  const auto& awaited = replica_.marks().awaited();
+  const auto& awaited = rows_of(replica_).marks().awaited();
   if (!awaited.empty() && is_expiry(name) && awaited.contains(name.substr(expiry_set().size())) &&
       !replica_.in_trial()) {
     return;
@@ -24,7 +25,7 @@ void ReplicaData::erase(const std::string& name) {
 
 std::optional<Moment> ReplicaData::given_moment(const std::string& key) const {
   SlicedTask::count_work(2);
-  return replica_.expiry_of(key);
+  return rows_of(replica_).expiry_of(key);
 }
 
 std::optional<ClientStore::Ttl> ReplicaData::ttl_of(const std::string& key) const {
@@ -40,7 +41,7 @@ void ReplicaData::give(const std::string& key, std::int64_t ms, std::int64_t lea
   const std::optional<Cell> cell = replica_.load(key);
   const std::string row = expiry_name(key);
   Moment moment{ms, lease, content_of(cell)};
-  moment.continues = replica_.marks().awaited().contains(key);
+  moment.continues = rows_of(replica_).marks().awaited().contains(key);
   const Cell before = replica_.load(row).value_or(Cell());
   const std::vector<Moment> replaced = moments_of(before.siblings);
   if (moment.continues) moment.content = timed_content(cell, before);
@@ -48,7 +49,7 @@ void ReplicaData::give(const std::string& key, std::int64_t ms, std::int64_t lea
                      (done_.at_quorum || std::ranges::any_of(replaced, &Moment::at_quorum));
   if (lease == 0 && !is_element(key) && replica_.cluster_version() >= ClusterVersion::k2) {
     if (!moment.content || cell->counter.live()) {
-      moment.seen = replica_.shown_context();
+      moment.seen = rows_of(replica_).shown_context();
       if (cell && !moment.continues && replica_.whole()) {
         moment.expired = expired_writes(table_, key, *cell, replaced);
       }
@@ -64,7 +65,7 @@ void ReplicaData::give(const std::string& key, std::int64_t ms, std::int64_t lea
   }
   if (lease != 0 && is_element(key)) {
     moment.content = {};
-    moment.seen = replica_.shown_context();
+    moment.seen = rows_of(replica_).shown_context();
   }
   const Dot dot = replica_.assign(row, encode_moment(moment));
   if (!done_.wrote) wrote(dot);  // otherwise the client gets the ID of its own write
@@ -76,10 +77,10 @@ void ReplicaData::remove_later(const std::string& key) {
   if (has(key)) erase(key);
   Moment deletion{.ms = now(), .content = {}, .state = Moment::State::kDeleted};
   const VersionVector seen = replica_.shown();
-  deletion.seen =
-      mutants::deletion_covers_old_copy ? replica_.shown_context() : ExpiryContext::exact(seen);
+  deletion.seen = mutants::deletion_covers_old_copy ? rows_of(replica_).shown_context()
+                                                    : ExpiryContext::exact(seen);
   wrote(replica_.assign(expiry_name(key), encode_moment(deletion)));
   done_.deleted.push_back(key);
 }
 
-}  // namespace capstan::ap
+}  // namespace capstan::ap::legacy

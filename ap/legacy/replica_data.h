@@ -8,14 +8,14 @@
 
 #include "ap/engine/client_store.h"
 #include "ap/engine/executed.h"
+#include "ap/legacy/row_replica.h"
 #include "ap/replica/moment.h"
-#include "ap/replica/replica.h"
 #include "ap/wire/packed.h"
 #include "core/util/coding.h"
 #include "datatypes/data_command.h"
 #include "datatypes/expiry.h"
 
-namespace capstan::ap {
+namespace capstan::ap::legacy {
 
 // Rows as cells: numbers that both sides of a cut add to, elements that come and go.
 class ReplicaData final : public ClientStore {
@@ -65,7 +65,7 @@ class ReplicaData final : public ClientStore {
     put_actor(author.writer, actor);
     return author;
   }
-  bool expires() const override { return replica_.moments().any(); }
+  bool expires() const override { return rows_of(replica_).moments().any(); }
   std::optional<std::int64_t> moment(const std::string& key) const override {
     const std::optional<Moment> given = given_moment(key);
     if (!given) return std::nullopt;
@@ -94,4 +94,4 @@ class ReplicaData final : public ClientStore {
   const std::function<void()>* before_put_ = nullptr;
 };
 
-}  // namespace capstan::ap
+}  // namespace capstan::ap::legacy

@@ -13,6 +13,7 @@
 #include "ap/engine/mutants.h"
 #include "ap/legacy/deferred_expiry.h"
 #include "ap/legacy/replica_data.h"
+#include "ap/legacy/row_replica.h"
 #include "ap/legacy/row_rules.h"
 #include "ap/wire/mutants.h"
 #include "datatypes/data_budget.h"
@@ -56,7 +57,7 @@ void RowRules::scan(const KeyBounds& bounds, RequestBudget& budget, const Visito
 }
 
 bool RowRules::has_expired(ByteView key) const {
-  if (!replica_.moments().any()) return false;
+  if (!rows_of(replica_).moments().any()) return false;
   Executed nothing;
   return data::has_ended(ReplicaData(replica_, table_, nothing), std::string(key));
 }
@@ -128,7 +129,7 @@ PutResult RowRules::put(const PutRequest& request, std::string value, Write writ
   ReplicaData store(replica_, table_, done);
   std::optional<Moment> moment;
   if (write.has_trial) reclaimer_.finish(request.key, true, write.budget);
-  if (replica_.moments().any()) {
+  if (rows_of(replica_).moments().any()) {
     if (has_expired(request.key)) {
       run_within(write.budget, store, [&](DataStore& rows) { data::end_key(rows, request.key); });
     } else if (request.ignore_lease) {

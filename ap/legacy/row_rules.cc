@@ -6,6 +6,7 @@
 
 #include "ap/engine/mutants.h"
 #include "ap/legacy/deferred_expiry.h"
+#include "ap/legacy/row_replica.h"
 #include "ap/replica/moment.h"
 #include "ap/wire/mutants.h"
 #include "datatypes/data_elements.h"
@@ -32,7 +33,7 @@ DataRules::Swept RowRules::sweep(const Sweep& turn) {
     if (turn.rank == 0 || mutants::standby_joins_backlog) return true;
     return standby_.may_expire(reclaimer_.first_overdue(upto), turn.rank, turn.monotonic);
   };
-  Swept swept{!replica_.moments().any() || reclaimer_.prepare_expiry_scan()};
+  Swept swept{!rows_of(replica_).moments().any() || reclaimer_.prepare_expiry_scan()};
   if (swept.has_begun) {
     reclaimer_.advance();
     if (may_expire() && reclaimer_.expire(upto)) swept.again_in = kMillisecond;
@@ -54,7 +55,7 @@ void RowRules::tick() {
 // Writes that survive a seal must be visible to the next read.
 void RowRules::after_merge(bool may_send, bool may_write) {
   if (may_send) marks_.send_answers();
-  if (replica_.has_seal_notices() && may_write) reclaimer_.advance();
+  if (rows_of(replica_).has_seal_notices() && may_write) reclaimer_.advance();
 }
 
 void RowRules::clock_verified() { resolve_deferred_expiry(replica_, table_); }
@@ -92,7 +93,7 @@ bool RowRules::forget_beaten(const data::Removal& removal, const std::string& ma
 // has what says that something was removed (datatypes/data_removals.h): all that it wins over is
 // here by then.
 void RowRules::forget_lasting() {
-  if (!replica_.moments().any() || replica_.is_publishing()) return;
+  if (!rows_of(replica_).moments().any() || replica_.is_publishing()) return;
   std::vector<std::string> rows;
   std::size_t looked_at = 0;
   const std::string from = std::exchange(lasting_from_, {});
@@ -125,7 +126,7 @@ void RowRules::forget_lasting() {
   std::size_t left = data::kRowsAtOnce;
   for (const std::string& row : rows) {
     const std::string key = row.substr(expiry_set().size());
-    if (reclaimer_.is_scheduled(key) || replica_.marks().awaited().contains(key)) continue;
+    if (reclaimer_.is_scheduled(key) || rows_of(replica_).marks().awaited().contains(key)) continue;
     if (const std::optional<Moment> ttl = other_ttl(key)) {
       replica_.assign(row, encode_moment(*ttl));
       continue;

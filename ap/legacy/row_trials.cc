@@ -6,6 +6,7 @@
 
 #include "ap/legacy/deferred_expiry.h"
 #include "ap/legacy/replica_data.h"
+#include "ap/legacy/row_replica.h"
 #include "ap/legacy/row_rules.h"
 #include "datatypes/data_elements.h"
 #include "engine/request_cost.h"
@@ -81,7 +82,7 @@ bool RowRules::drops_collection(const TxnRequest& txn) const {
 bool RowRules::drops_collection(const DataCommand& command, const DataRequest& request) const {
   const bool replaces = command.name == "set" || command.name == "pexpireat" ||
                         (command.name == "pexpire" && replaces_key(command, request.args, 1));
-  if (!replaces && !replica_.moments().any()) return false;
+  if (!replaces && !rows_of(replica_).moments().any()) return false;
   bool drops = false;
   command.each_key(request.args, [&](const std::string& key) {
     drops = drops || drops_collection(key, replaces);
@@ -105,7 +106,7 @@ bool RowRules::has_remains(const TxnRequest& txn) {
 }
 
 bool RowRules::has_remains(const DataCommand& command, const DataRequest& request) {
-  if (!replica_.moments().any() && !reclaimer_.may_have_work()) return false;
+  if (!rows_of(replica_).moments().any() && !reclaimer_.may_have_work()) return false;
   if (command.kind == DataCommand::Kind::kReads) return false;
   bool found = false;
   command.each_key(request.args, [&](const std::string& key) {

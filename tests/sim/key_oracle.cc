@@ -91,6 +91,17 @@ std::optional<key_test::Call> KeyOracle::call_for(History& history, const Step& 
   return call;
 }
 
+// Garbage collection deletes the TTL of a key without elements, and the oracle is not told.
+bool KeyOracle::needs_expiry(const History& history, const KeyHead& head,
+                             const key_test::Expected& expected, KeyClock clock) {
+  if (expected.ttl == nullptr || expected.ttl->deadline > clock.now) return false;
+  const Dot& ttl = history.effects.at(expected.ttl->id).dot;
+  const bool is_collected = head.is_cleared(ttl) || !head.writer(ttl.actor).last;
+  return !is_collected || std::ranges::any_of(expected.elements, [](const auto& element) {
+    return element.second.shows_value || element.second.must_count;
+  });
+}
+
 void KeyOracle::commanded(const ap::StoredKey& key, const VersionVector& saw, const Step& step,
                           const Write& write) {
   History* history = history_of(key);
@@ -106,8 +117,8 @@ void KeyOracle::commanded(const ap::StoredKey& key, const VersionVector& saw, co
                    name + (step.deadline != 0 ? std::to_string(step.deadline) : "") +
                    clock_text(write.clock);
   Node node = node_for(*history, dot.actor, events_in(*history, saw, key.head()));
-  const key_test::Event* ttl = history->oracle.expect(node.known).ttl;
-  if (history->commands.insert(dot).second && ttl != nullptr && ttl->deadline <= write.clock.now) {
+  if (history->commands.insert(dot).second &&
+      needs_expiry(*history, key.head(), history->oracle.expect(node.known), write.clock)) {
     problem_ = std::string(key.name()) + ": a command precedes an expiry" + history->text;
   }
   history->oracle.run(node, *call, 0);

@@ -59,6 +59,8 @@ class KeyOracle final : public ap::KeyObserver {
   // Null if the key is not checked.
   History* history_of(const ap::StoredKey& key);
   static key_test::Events events_in(const History& history, VersionVector saw, const KeyHead& head);
+  static bool needs_expiry(const History& history, const KeyHead& head,
+                           const key_test::Expected& expected, KeyClock clock);
   static Node node_for(History& history, const Actor& actor, key_test::Events known);
   static std::optional<key_test::Call> call_for(History& history, const Step& step,
                                                 const Write& write, const char* element);

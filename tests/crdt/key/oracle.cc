@@ -136,9 +136,11 @@ void Oracle::run(Node& node, const Call& call, std::int64_t now) {
   if (command.op == Op::kSet || command.op == Op::kEdit || command.op == Op::kPut) {
     event.stamp = call.stamp;
   } else if (command.op == Op::kRemove || command.op == Op::kDelete) {
-    // The delete of an expired value competes with no other write.
+    // The delete of an expired value competes with no other write. A DEL leaves even a tie with
+    // that value to the other write.
     event.deletes = true;
-    if (old.winner != nullptr && !old.winner->deletes) {
+    if (old.winner != nullptr && !old.winner->deletes &&
+        (old.shows_value || command.op == Op::kRemove)) {
       event.stamp = old.shows_value ? call.stamp : call.backdate(old.winner->stamp);
     }
   }

@@ -1,4 +1,4 @@
-#include "ap/replica/mark_index.h"
+#include "ap/legacy/mark_index.h"
 
 #include <optional>
 
@@ -6,7 +6,7 @@
 #include "core/util/check.h"
 #include "datatypes/expiry.h"
 
-namespace capstan::ap {
+namespace capstan::ap::legacy {
 
 void MarkIndex::changed(const std::string& row, bool was_marked, const Cell* is) {
   const bool marked = is != nullptr && is->marked;
@@ -43,4 +43,4 @@ void MarkIndex::check_awaited(const std::string& key) {
   }
 }
 
-}  // namespace capstan::ap
+}  // namespace capstan::ap::legacy

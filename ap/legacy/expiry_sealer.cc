@@ -1,4 +1,4 @@
-#include "ap/replica/expiry_sealer.h"
+#include "ap/legacy/expiry_sealer.h"
 
 #include <algorithm>
 #include <cstdint>
@@ -8,13 +8,13 @@
 #include <utility>
 #include <vector>
 
-#include "ap/replica/expiry_mark.h"
+#include "ap/legacy/row_replica.h"
 #include "ap/replica/key_prefetch.h"
 #include "ap/wire/mutants.h"
 #include "datatypes/element.h"
 #include "datatypes/expiry.h"
 
-namespace capstan::ap {
+namespace capstan::ap::legacy {
 namespace {
 
 // Another replica can expire a key this long before the local clock reaches its deadline.
@@ -31,7 +31,7 @@ std::string key_of_expiry(const std::string& row) { return row.substr(expiry_set
 bool misses_passed_time(const CellStore& cells, const std::string& row, ByteView sibling,
                         std::int64_t now_ms) {
   if (!takes_marks(row) || mutants::passed_renewal_restores) return false;
-  const std::optional<Moment>& time = cells.expiry_of(key_of_row(row));
+  const std::optional<Moment>& time = rows_of(cells).expiry_of(key_of_row(row));
   if (!time || !time->open() || time->ms > now_ms) return false;
   const ExpiryMark mark = decode_mark(sibling);
   return mark.ms < time->ms && (is_element(row) ? mark.expires() : !mark.counts.empty());
@@ -52,7 +52,6 @@ bool ExpirySealer::may_have_expired() const {
 }
 
 void ExpirySealer::before_merge(const Delta& delta) {
-  if (is_off_) return;
   const bool due = may_have_expired();
   Arrivals arrivals;
   for (const Update& update : delta.updates) {
@@ -91,7 +90,6 @@ void ExpirySealer::before_merge(const Delta& delta) {
 }
 
 void ExpirySealer::before_merge(const std::vector<SyncSlice>& parts) {
-  if (is_off_) return;
   const bool due = may_have_expired();
   Arrivals arrivals;
   for (const SyncSlice& part : parts) {
@@ -123,7 +121,7 @@ void ExpirySealer::before_merge(const std::vector<SyncSlice>& parts) {
 void ExpirySealer::prepare(const std::string& key, const Arrival& arrival,
                            const VersionVector& sender, bool is_sync) {
   if (!is_sealable(key)) return;
-  if (mutants::awaited_key_unsealed && cells_.marks().awaited().contains(key)) return;
+  if (mutants::awaited_key_unsealed && rows_of(cells_).marks().awaited().contains(key)) return;
   const std::optional<Moment> incoming = latest_expiry(arrival.times);
   const bool can_seal = options_.cluster_version() >= ClusterVersion::k2;
   const std::vector<Moment> times = applicable_moments(cells_.table(), key);
@@ -247,4 +245,4 @@ void ExpirySealer::notice(const std::string& key, SealNotice what) {
   known = std::max(known, what);
 }
 
-}  // namespace capstan::ap
+}  // namespace capstan::ap::legacy

@@ -17,7 +17,7 @@
 #include "core/storage/table.h"
 #include "core/util/limits.h"
 
-namespace capstan::ap {
+namespace capstan::ap::legacy {
 
 class MarkIndex {
  public:
@@ -55,4 +55,4 @@ class MarkIndex {
   std::vector<std::string> stable_;
 };
 
-}  // namespace capstan::ap
+}  // namespace capstan::ap::legacy

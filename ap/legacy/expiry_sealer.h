@@ -21,7 +21,7 @@
 #include "ap/replica/moment.h"
 #include "ap/replica/stability.h"
 
-namespace capstan::ap {
+namespace capstan::ap::legacy {
 
 // What has happened to a key with a seal, in ascending priority.
 enum class SealNotice : std::uint8_t {
@@ -48,9 +48,6 @@ class ExpirySealer {
   void after_merge();
   // A later time has taken the place of `time`. If that has passed, what it has seen still expires.
   void outlast(const std::string& key, Moment time);
-
-  // For a replica that stores keys.
-  void turn_off() { is_off_ = true, notices_ = {}; }
 
   bool has_notices() const { return !notices_.keys.empty(); }
   SealNotices take_notices() { return std::exchange(notices_, {}); }
@@ -87,7 +84,6 @@ class ExpirySealer {
   std::vector<std::string> merging_seals_;
 
   SealNotices notices_;
-  bool is_off_ = false;
 };
 
-}  // namespace capstan::ap
+}  // namespace capstan::ap::legacy
