@@ -4,6 +4,7 @@
 
 #include "ap/engine/fates.h"
 #include "ap/engine/ledger_stream.h"
+#include "ap/replica/expiry_mark.h"
 #include "ap/replica/moment.h"
 #include "datatypes/counter_text.h"
 #include "datatypes/data_command.h"

@@ -13,7 +13,8 @@ BatchRun::BatchRun(Engine& engine, const Caller& caller, ConsistencyLevel read)
       available_(state_.jobs.idle() && !state_.held.holds_connection_of(caller) &&
                  (!state_.replica.is_publishing() || mutants::batch_during_sync) &&
                  !state_.replica.key_store().has_rows() &&
-                 (read <= ConsistencyLevel::kLocal || state_.replica.marks().awaited().empty()) &&
+                 (read <= ConsistencyLevel::kLocal ||
+                  !state_.replica.row_expiry().pending().awaits_contents) &&
                  state_.access.knows_users() && !state_.access.refusal(false)) {}
 
 // Only the quota depends on the writes of the batch.

@@ -536,7 +536,7 @@ const VersionVector& Engine::durable_vector() const { return state_->replica.dur
 const VersionVector& Engine::vector() const { return state_->replica.vector(); }
 bool Engine::expires() const {
   const Replica& replica = state_->replica;
-  return replica.moments().any() || replica.is_converting() ||
+  return replica.row_expiry().pending().has_deadlines || replica.is_converting() ||
          replica.key_store().has_deadlines_or_markers();
 }
 

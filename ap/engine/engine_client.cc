@@ -320,8 +320,8 @@ bool Engine::State::may_apply(const Request& request) {
 
 // At `local`, a renewed key stays expired until its contents are back (ap/replica/expiry_mark.h).
 bool Engine::State::awaits_contents(const Request& request) const {
-  if (replica.marks().awaited().empty() || request.levels.read <= ConsistencyLevel::kLocal ||
-      mutants::contents_not_awaited) {
+  if (!replica.row_expiry().pending().awaits_contents ||
+      request.levels.read <= ConsistencyLevel::kLocal || mutants::contents_not_awaited) {
     return false;
   }
   bool awaits = false;
@@ -702,7 +702,7 @@ std::vector<Engine::PeerProgress> Engine::peer_progress() const {
   const State& s = *state_;
   std::vector<PeerProgress> peers;
   const bool is_whole = s.jobs.running()
-                            ? s.replica.marks().awaited().empty()
+                            ? !s.replica.row_expiry().pending().awaits_contents
                             : !s.rules->awaits_contents(KeyBounds::between({}, {}), false);
   for (const MemberId id : s.members.peers()) {
     // An unreachable member may have finished joining, unless this node has never seen it.
@@ -723,7 +723,9 @@ std::vector<Engine::PeerClaim> Engine::peer_claims() const {
   return claims;
 }
 
-bool Engine::exchanges_contents() const { return state_->replica.exchanges_contents(); }
+bool Engine::exchanges_contents() const {
+  return state_->replica.row_expiry().exchanges_contents();
+}
 
 const VersionVector& Engine::stable_vector() const { return state_->replica.trimmed(); }
 

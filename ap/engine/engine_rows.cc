@@ -60,7 +60,7 @@ std::size_t record_misrouted(Replica& replica, const std::string& name, const Ce
 // Every concurrent write survives this delete.
 void delete_observed(Replica& replica, const std::string& name, const Cell& cell) {
   if (cell.marked) {
-    replica.finalize_marks(name);
+    replica.row_expiry().finalize_marks(name);
     return delete_observed(replica, name, replica.load(name).value_or(Cell()));
   }
   replica.remove_part(name, cell, visible_part(cell), false);

@@ -14,6 +14,7 @@
 #include <vector>
 
 #include "ap/replica/cell.h"
+#include "ap/replica/expiry_mark.h"
 #include "ap/replica/replica.h"
 #include "core/api/reply.h"
 #include "core/api/request.h"

@@ -31,7 +31,8 @@ bool StopHandover::is_over(std::uint64_t tick) {
   if (owes_writes && tick - began_ < kAllPeersTicks) return false;
   const bool reaches_peer = std::ranges::any_of(replica_.peers().all(),
                                                 [](const auto& at) { return at.second.reachable; });
-  const bool is_safe = unreplicated() == 0 && !(reaches_peer && replica_.may_owe_contents(*held_));
+  const bool is_safe =
+      unreplicated() == 0 && !(reaches_peer && replica_.row_expiry().may_owe_contents(*held_));
   return !reached_peer_ || is_safe || tick - progressed_ >= kNoProgressTicks;
 }
 

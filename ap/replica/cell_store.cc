@@ -12,9 +12,7 @@
 #include "ap/replica/user_rows.h"
 #include "ap/wire/mutants.h"
 #include "core/util/check.h"
-#include "core/util/coding.h"
 #include "core/util/sliced_task.h"
-#include "datatypes/data_expiry.h"
 #include "datatypes/databases.h"
 #include "datatypes/element.h"
 #include "datatypes/interim_ranks.h"
@@ -27,15 +25,6 @@ constexpr std::size_t kCollectMax = 16384;  // index entries per call, to keep i
 constexpr std::size_t kKeptBufferBytesMax = std::size_t{64} << 10;
 
 bool is_live_cell(const Cell* cell) { return cell != nullptr && cell->live(); }
-
-bool is_lasting(const Cell* expiry_row) {
-  if (!is_live_cell(expiry_row)) return false;
-  const auto has_no_deadline = [](const Sibling& one) {
-    return one.value && static_cast<std::int64_t>(Reader(*one.value).u64()) >= kNever;
-  };
-  return std::ranges::any_of(expiry_row->siblings.all(), has_no_deadline) &&
-         latest_moment(*expiry_row)->ms >= kNever;
-}
 
 }  // namespace
 
@@ -50,15 +39,12 @@ void CellStore::restore(const SavedState& state) {
   books_.load();
   snapshots_.load();
   expiries_.load();
-  if (expiries_.any()) {
-    each_ending(table_, kNever, 2 * kNever,
-                [&](ByteView, std::int64_t) { return ++lasting_rows_; });
-  }
+  row_expiry_->load();
   // The index is rebuilt from the cells. The scan is needed only if some dot may be unstable.
   if (state.tombstones == 0 && state.ahead.empty() && state.trimmed.covers(state.vector)) return;
   table_.scan(Space::kCell, {}, {}, [&](ByteView key, ByteView bytes) {
     const Cell cell = decode_cell(bytes);
-    if (cell.marked) marks_.changed(std::string(key), false, &cell);
+    if (cell.marked) row_expiry_->changed(std::string(key), nullptr, &cell);
     const bool gone = cell.has_gone();
     tombstones_ += cell.live() ? 0 : 1;
     cell.each_dot([&](const Dot& dot) {
@@ -74,17 +60,9 @@ void CellStore::save(SavedState& state) const {
   state.keys = keys_;
   // A live cell can hold the tombstone of a restored slot (ap/replica/rebuild.h).
   const bool has_uncovered = index_.count_missing(state.vector, 0) > 0;
-  state.tombstones = std::max<std::uint64_t>(tombstones_, has_uncovered || marks_.any() ? 1 : 0);
+  state.tombstones =
+      std::max<std::uint64_t>(tombstones_, has_uncovered || row_expiry_->has_marks() ? 1 : 0);
   std::ranges::transform(bucket_digests_, state.digests.begin(), &Digest::sum);
-}
-
-// data::expiring_keys() looks at a bounded number of the rows without a deadline.
-std::uint64_t CellStore::expiring_keys() const {
-  if (!expiries_.any()) return 0;
-  const std::uint64_t rows = expiring(table_);
-  const std::uint64_t others =
-      lasting_rows_ + tally_of(table_, collection_name({}, DataType::kLease));
-  return std::min(data::expiring_keys(table_), rows - std::min(rows, others));
 }
 
 void CellStore::raise_revision(Revision revision) { revision_ = std::max(revision_, revision); }
@@ -108,15 +86,6 @@ void CellStore::give_back(ByteView key, Cell&& cell) const {
   decoded_.cell = std::move(cell);
 }
 
-const std::optional<Moment>& CellStore::expiry_of(const std::string& key) const {
-  if (known_expiry_.table_changes != table_.changes() || known_expiry_.key != key) {
-    known_expiry_.latest = latest_expiry(applicable_moments(table_, key));
-    known_expiry_.key = key;
-    known_expiry_.table_changes = table_.changes();
-  }
-  return known_expiry_.latest;
-}
-
 void CellStore::store(Bucket bucket, const std::string& key, Cell&& cell,
                       const std::optional<Cell>& old, Cause cause) {
   const bool was_marked = old && old->marked;
@@ -138,7 +107,7 @@ void CellStore::store(Bucket bucket, const std::string& key, Cell&& cell,
   encoded_.clear();
   put_cell(encoded_, cell);
   table_.put(Space::kCell, key, encoded_);
-  if (cell.marked || marks_.any()) marks_.changed(key, was_marked, &cell);
+  row_expiry_->changed(key, old ? &*old : nullptr, &cell);
   if (encoded_.capacity() > kKeptBufferBytesMax) std::string().swap(encoded_);
 }
 
@@ -151,7 +120,7 @@ void CellStore::erase(Bucket bucket, const std::string& key, const Cell& old, Ca
   if (old.live()) revision_ = next(revision_);
   derive(bucket, key, &old, nullptr, cause);
   table_.erase(Space::kCell, key);
-  if (marks_.any()) marks_.changed(key, old.marked, nullptr);
+  row_expiry_->changed(key, &old, nullptr);
 }
 
 void CellStore::erase_converted(std::span<const std::pair<std::string, Cell>> rows) {
@@ -160,14 +129,13 @@ void CellStore::erase_converted(std::span<const std::pair<std::string, Cell>> ro
     update_digests(bucket_of(key), key, old.live() ? &old : nullptr, nullptr);
     if (!old.live()) --tombstones_;
     if (is_element(key)) {
-      if (is_expiry(key)) lasting_rows_ -= is_lasting(&old) ? 1 : 0;
       update_element(key, &old, nullptr);
     } else if (old.live()) {
       --keys_;
       if (in_database_area(key)) count_database_key(table_, key, -1);
     }
     table_.erase(Space::kCell, key);
-    if (marks_.any()) marks_.changed(key, old.marked, nullptr);
+    row_expiry_->changed(key, &old, nullptr);
   }
   if (!was_in_bulk_write) end_bulk_write();
 }
@@ -187,7 +155,6 @@ void CellStore::derive(Bucket bucket, const std::string& key, const Cell* was, c
   }
   if (is_element(key)) {
     if ((was_live || live) && is_about_users(key)) ++user_changes_;
-    if (is_expiry(key)) lasting_rows_ = lasting_rows_ + is_lasting(is) - is_lasting(was);
     update_element(key, was, is);
   } else {
     if (announced) journal_.changes().add(revision_, key, was, is);
@@ -386,7 +353,7 @@ Stamp CellStore::collect_cell(Bucket bucket, const Dot& dot, const std::string& 
   const std::optional<Cell> cell = load(key);
   if (!cell) return {};
   if (cell->marked) {
-    if (cell->siblings.find(dot) != nullptr) marks_.stabilized(key);
+    if (cell->siblings.find(dot) != nullptr) row_expiry_->stabilized(key);
     return {};
   }
   bool all_stable = true, has_dot = false;

@@ -21,8 +21,7 @@
 #include "ap/replica/change_index.h"
 #include "ap/replica/journal.h"
 #include "ap/replica/key_listing.h"
-#include "ap/replica/mark_index.h"
-#include "ap/replica/moment.h"
+#include "ap/replica/row_expiry.h"
 #include "ap/replica/saved_state.h"
 #include "datatypes/expiry.h"
 #include "datatypes/index_batch.h"
@@ -35,12 +34,7 @@ class CellStore {
   enum class Cause : std::uint8_t { kWrite, kExpiry, kSnapshot };
 
   CellStore(Table& table, Journal& journal)
-      : table_(table),
-        journal_(journal),
-        books_(table),
-        expiries_(table),
-        marks_(table),
-        snapshots_(table) {}
+      : table_(table), journal_(journal), books_(table), expiries_(table), snapshots_(table) {}
   void restore(const SavedState& state);
   void save(SavedState& state) const;
 
@@ -49,9 +43,6 @@ class CellStore {
   // Returns a cell that load() has just given, unchanged. If the table does not change, the next
   // load() of the key takes it instead of decoding the row again.
   void give_back(ByteView key, Cell&& cell) const;
-  // The latest expiry time that applies to the key. A command asks several times, so the result is
-  // kept until the table changes. The reference is valid until the next call.
-  const std::optional<Moment>& expiry_of(const std::string& key) const;
   const Table& table() const { return table_; }
   // `old` is what load() returns for the key.
   void store(Bucket bucket, const std::string& key, Cell&& cell, const std::optional<Cell>& old,
@@ -113,10 +104,9 @@ class CellStore {
   const Books& books() const { return books_; }
   Moments& expiries() { return expiries_; }
   const Moments& expiries() const { return expiries_; }
-  // The keys that have a deadline.
-  std::uint64_t expiring_keys() const;
-  MarkIndex& marks() { return marks_; }
-  const MarkIndex& marks() const { return marks_; }
+  // Set this before any other call.
+  void set_row_expiry(legacy::RowExpiry& expiry) { row_expiry_ = &expiry; }
+  legacy::RowExpiry& row_expiry() const { return *row_expiry_; }
   KeyEvents& key_events() { return key_events_; }
 
  private:
@@ -139,10 +129,9 @@ class CellStore {
   std::uint64_t user_changes_ = 0;
   Books books_;
   Moments expiries_;
-  MarkIndex marks_;
+  legacy::RowExpiry* row_expiry_ = nullptr;
   CellSnapshots snapshots_;
   bool expiries_before_trial_ = false;
-  std::uint64_t lasting_rows_ = 0;  // expiry rows without a deadline
   KeyEvents key_events_;
   std::optional<std::set<std::string>> changed_;
   std::vector<std::weak_ptr<KeyListing>> listings_;
@@ -154,12 +143,6 @@ class CellStore {
     Cell cell;
   };
   mutable Decoded decoded_;
-  struct KnownExpiry {
-    std::optional<std::uint64_t> table_changes;
-    std::string key;
-    std::optional<Moment> latest;
-  };
-  mutable KnownExpiry known_expiry_;
   std::string encoded_;  // the buffer of store()
 };
 

@@ -22,14 +22,6 @@ namespace {
 constexpr unsigned kMarkHides = 1, kMarkCounts = 2, kMarkRestores = 4, kMarkValue = 8;
 constexpr unsigned kMarkUnanswered = 16, kMarkUnsent = 32;
 
-std::vector<std::pair<Dot, ExpiryMark>> marks_of(const Siblings& siblings) {
-  std::vector<std::pair<Dot, ExpiryMark>> marks;
-  for (const Sibling& one : siblings.all()) {
-    if (one.value) marks.emplace_back(one.dot, decode_mark(*one.value));
-  }
-  return marks;
-}
-
 }  // namespace
 
 std::string encode_mark(const ExpiryMark& mark) {
@@ -61,6 +53,14 @@ ExpiryMark decode_mark(ByteView bytes) {
   if ((flags & kMarkRestores) != 0) mark.restores = read_dot(in);
   if ((flags & kMarkValue) != 0) mark.value.emplace(in.raw(in.left()));
   return in.done() ? mark : ExpiryMark();
+}
+
+std::vector<std::pair<Dot, ExpiryMark>> marks_of(const Siblings& siblings) {
+  std::vector<std::pair<Dot, ExpiryMark>> marks;
+  for (const Sibling& one : siblings.all()) {
+    if (one.value) marks.emplace_back(one.dot, decode_mark(*one.value));
+  }
+  return marks;
 }
 
 void replace_mark(Siblings& siblings, const Dot& dot, const ExpiryMark& mark) {
@@ -144,19 +144,6 @@ ExpiryMark combined_mark(const Cell& cell) {
   return all;
 }
 
-ExpiryMark extended_mark(const Cell& cell, const CellPart& part, ExpiryMark mark) {
-  ExpiryMark before = combined_mark(cell);
-  mark.hides = part.has_register ? cell.tag.dot : before.hides;
-  mark.restores = mark.hides ? Dot() : before.restores;
-  mark.counts = std::move(before.counts);
-  for (CounterSlot slot : part.counter.slots()) {
-    slot.seen = slot.last;
-    slot.taken = slot.total;
-    mark.counts.take(slot);
-  }
-  return mark;
-}
-
 Cell without_marks(Cell cell) {
   if (!cell.marked) return cell;
   cell.counter = cell.visible_counter();
@@ -178,60 +165,6 @@ std::vector<Renewal> renewals_of(const Cell& expiry_row, const Cell& key) {
     if (time.open() && applies) renewals.push_back({one.dot, std::move(time)});
   }
   return renewals;
-}
-
-namespace {
-
-// Takes out of `mark` what is visible in `local` and what `renewal` has seen.
-bool spare_renewed(ExpiryMark& mark, const Renewal& renewal, const Cell& local, bool is_key) {
-  const Moment& time = renewal.time;
-  const bool is_later_grant = is_key && time.fits_any_content() && content_of(local) && mark.value;
-  bool spared = mark.hides && (mark.hides == content_of(local) || is_later_grant) &&
-                (is_key || !time.seen || time.seen->covers(mark.hides));
-  if (spared) mark.restores = std::exchange(mark.hides, {});
-  const Counter visible = local.visible_counter();
-  Counter rest;
-  for (const CounterSlot& hidden : mark.counts.slots()) {
-    const CounterSlot* slot = visible.find(hidden.actor);
-    if (slot == nullptr || slot->begun != hidden.begun || !slot->live() ||
-        slot->seen >= hidden.last || !time.saw_increments(*slot, is_key)) {
-      rest.take(hidden);
-      continue;
-    }
-    spared = true;
-    // The arriving mark may have replaced that of an earlier window.
-    if (const CounterSlot* earlier = local.hidden.find(hidden.actor)) rest.take(*earlier);
-  }
-  mark.counts = std::move(rest);
-  return spared;
-}
-
-}  // namespace
-
-bool overrule(ExpiryMark& mark, const std::vector<Renewal>& renewals, const Cell& local,
-              RowRole role) {
-  bool changed = false;
-  for (const Renewal& renewal : renewals) {
-    if (!renewal.overrules(mark)) continue;
-    changed |= spare_renewed(mark, renewal, local, role != RowRole::kElement);
-    if (role == RowRole::kKey) changed |= std::exchange(mark.unanswered, false);
-  }
-  mark.unsent |= changed;
-  return changed;
-}
-
-// A seal does not tell what its time had seen.
-bool may_overrule(const Moment& time, const Cell& cell, std::int64_t before_ms) {
-  return cell.marked && std::ranges::any_of(marks_of(cell.siblings), [&](const auto& at) {
-           return at.second.expires() && at.second.ms < before_ms && !follows_mark(time, at.first);
-         });
-}
-
-std::optional<std::string> written_mark(const Cell& cell, ExpiryMark mark) {
-  mark.unsent = false;
-  mark.value = mark.restores ? register_contents(cell) : std::nullopt;
-  if (!mark.value) mark.restores = {};
-  return mark.expires() || mark.restores ? std::optional(encode_mark(mark)) : std::nullopt;
 }
 
 // A time that was set after the mark begins a new window, unless it continues an overruling one.

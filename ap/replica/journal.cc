@@ -29,6 +29,12 @@ void Journal::send_sync(MemberId to, Body body, bool after_durable) {
   (after_durable ? ready_.send_after_durable : ready_.send_now).emplace_back(to, std::move(body));
 }
 
+void Journal::report_revived(std::string key) {
+  report({true, "returned",
+          "a deleted key reappeared because a replica still had it; delete it again to remove it",
+          std::move(key)});
+}
+
 void Journal::seal(Summary summary) {
   ready_.number = ++sealed_;
   pending_.push_back(std::move(summary));

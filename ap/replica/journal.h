@@ -38,6 +38,7 @@ class Journal {
   void log_pushed(SharedBytes delta);
   void log_mark(std::string mark);
   void report(Event event) { ready_.events.push_back(std::move(event)); }
+  void report_revived(std::string key);
   Changes& changes() { return ready_.changes; }
   void send(MemberId to, Body&& body) { ready_.send_now.emplace_back(to, std::move(body)); }
   // Also counts the message in sync_bytes().

@@ -110,7 +110,10 @@ void KeyEdit::note() {
     } else if (cause_.source == Source::kUpkeep) {
       store_.collected_ = std::max(store_.collected_, ledger.collected(old, cell));
     } else if (cause_.source != Source::kSnapshot) {
-      ledger.replaced(old, cell, cause_.saw, cause_.source == Source::kSlice);
+      if (ledger.replaced(old, cell, cause_.saw, cause_.source == Source::kSlice) &&
+          cause_.saw != nullptr && !store_.journal_.replaying()) {
+        store_.revived_.push_back({std::string(key_->name()), old.element, cell.reg.tag.dot});
+      }
     }
     has_changed_cells_ = true;
     store_.cells_.note_changed(key_->name(), old.element);

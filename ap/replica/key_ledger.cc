@@ -115,15 +115,17 @@ void KeyLedger::note_hidden(const Dot& write) {
   }
 }
 
-void KeyLedger::replaced(const KeyPages::Replaced& old, const KeyCell& cell,
+bool KeyLedger::replaced(const KeyPages::Replaced& old, const KeyCell& cell,
                          const VersionVector* saw, bool is_slice) {
   const auto was_seen = [&](const Dot& write) {
     return !is_slice && (saw == nullptr || saw->covers(write));
   };
   const KeyRegister& reg = old.cell.reg;
+  bool is_revived = false;
   if (!reg.tag.dot && cell.reg.tag.dot) {
     const std::optional<LwwTag> collected = books_.revived(row_at(key_.name(), old.element));
     if (collected && was_seen(collected->dot)) books_.superseded(collected->dot);
+    is_revived = collected && cell.reg.tag < *collected && cell.reg.is_shown(now_);
   } else if (reg.tag.dot != cell.reg.tag.dot) {
     if (saw != nullptr && !saw->covers(reg.tag.dot)) {
       note_loser(books_, key_, old.element, reg);
@@ -162,6 +164,7 @@ void KeyLedger::replaced(const KeyPages::Replaced& old, const KeyCell& cell,
       if (is->last > was.last && was.actor.node == node_) books_.counted(was.dot(), is->dot());
     }
   }
+  return is_revived;
 }
 
 Stamp KeyLedger::collected(const KeyPages::Replaced& old, const KeyCell& cell) {

@@ -42,8 +42,9 @@ class KeyLedger {
             NodeId node)
       : books_(books), key_(key), before_(before), now_(now), node_(node) {}
 
-  // `saw` is what the writer or the sender had seen, or null for everything.
-  void replaced(const KeyPages::Replaced& old, const KeyCell& cell, const VersionVector* saw,
+  // `saw` is what the writer or the sender had seen, or null for everything. Returns whether
+  // the cell has got a value that is older than its collected delete.
+  bool replaced(const KeyPages::Replaced& old, const KeyCell& cell, const VersionVector* saw,
                 bool is_slice);
   // Returns the timestamp of the register that has left, if one has.
   Stamp collected(const KeyPages::Replaced& old, const KeyCell& cell);

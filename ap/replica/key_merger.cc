@@ -221,9 +221,25 @@ void KeyMerger::log_hidden_increments(const StoredKey& key, const KeyState& stat
   }
 }
 
-// The dependencies of these writes include the whole merge, so they carry the final state.
 void KeyMerger::finish() {
-  if (expired_.empty() && !stale_.has_found()) return;
+  if (!expired_.empty() || stale_.has_found()) write_followers();
+  report_revived();
+}
+
+// A stale write is discarded by now, so one that remains violates I9 of ap/replica/replica.h.
+void KeyMerger::report_revived() {
+  std::erase_if(keys_.revived(), [this](const KeyStore::Revived& one) {
+    if (keys_.partial_merges().has(one.key)) return false;
+    if (keys_.read(one.key)->cells().get(one.element).reg.tag.dot == one.write) {
+      ++resurrections_;
+      journal_.report_revived(key_of_row(row_at(one.key, one.element)));
+    }
+    return true;
+  });
+}
+
+// The dependencies of these writes include the whole merge, so they carry the final state.
+void KeyMerger::write_followers() {
   writer_.set_follows_merge(!key_mutants::expiry_logged_apart);
   for (const std::string& key : std::exchange(expired_, {})) {
     KeyEdit edit(keys_, key, {KeyEdit::Source::kUpkeep});

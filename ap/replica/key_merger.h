@@ -56,12 +56,16 @@ class KeyMerger {
   // Call this when the vectors cover the merge, and before it is logged.
   void finish();
 
+  // How often a value older than a collected delete has stayed. It must be 0.
+  std::uint64_t resurrections() const { return resurrections_; }
   // The leases that two replicas have changed concurrently, since the last call.
   std::set<std::string> take_merged_leases() { return std::exchange(merged_leases_, {}); }
 
  private:
   void prefetch(const Delta& delta, const Update& update) const;
   bool refuse(const std::string& key);
+  void write_followers();
+  void report_revived();
   void merge_item(const std::string& key, const KeyState& state, const SyncSlice& slice,
                   const VersionVector& sender, const DeletedKeys* deleted);
   void join(KeyEdit& edit, const ReplicatedKey::Arrival& arrival, KeyClock clock);
@@ -80,6 +84,7 @@ class KeyMerger {
 
   std::set<std::uint64_t> refused_, requested_;  // by the hashes of the keys
   std::set<std::string> merged_leases_;
+  std::uint64_t resurrections_ = 0;
   std::vector<std::string> expired_;  // the key of each dot that merges have taken
   // The counters of those keys that have totals at the edge of the expiry.
   std::map<std::string, std::vector<std::string>, std::less<>> counters_;

@@ -46,6 +46,12 @@ class KeyStore {
     std::array<std::uint64_t, kBuckets> with_garbage_in = {};
   };
 
+  // A merged value that is older than a collected delete of its element.
+  struct Revived {
+    std::string key, element;
+    Dot write;
+  };
+
   // The rows of earlier cluster versions (ap/replica/conversion.h).
   class Unconverted {
    public:
@@ -104,6 +110,7 @@ class KeyStore {
   const KeySchedule& schedule() const { return schedule_; }
   PartialMerges& partial_merges() { return partial_; }
   const PartialMerges& partial_merges() const { return partial_; }
+  std::vector<Revived>& revived() { return revived_; }
   // The latest timestamp of a register that has been collected since the last call.
   Stamp take_collected() { return std::exchange(collected_, {}); }
 
@@ -125,6 +132,7 @@ class KeyStore {
   PartialMerges partial_{table_};
   Totals totals_;
   Stamp collected_;
+  std::vector<Revived> revived_;
   bool is_trial_ = false, may_have_markers_ = true;
   mutable std::vector<std::shared_ptr<StoredKey>> open_;
   mutable std::array<std::string, Memtable::kExpectedMax> expected_;

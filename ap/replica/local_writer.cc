@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "ap/replica/expiry_mark.h"
 #include "ap/replica/log_record.h"
 #include "ap/replica/moment.h"
 #include "ap/wire/mutants.h"
@@ -150,7 +151,7 @@ void LocalWriter::merge_counter(const std::string& key, const Counter& part, boo
   finish_write(bucket, key, std::move(cell), old, update);
   if (holds_dot) return;
   cells_.books().merged(dot);
-  answer_marks(key);
+  cells_.row_expiry().rewrite_marks(key);
 }
 
 Dot LocalWriter::add(const std::string& key, const Amount& by, CounterKind kind) {
@@ -163,7 +164,7 @@ Dot LocalWriter::add(const std::string& key, const Amount& by, CounterKind kind)
   if (stays_narrow && !cell.counter.is_narrow()) {
     // The sum becomes the register, and the counter restarts.
     const Dot dot = write(key, text_of(cell, key), {});
-    move_expiry(key, content_of(old), dot);
+    cells_.row_expiry().move_ttl(key, content_of(old), dot);
     return dot;
   }
   if (trial_ != nullptr) {
@@ -250,16 +251,6 @@ Dot LocalWriter::rewrite(const std::string& key, const Cell& cell, std::optional
                {.resets_counter = false, .stamp = stamp});
 }
 
-void LocalWriter::move_expiry(const std::string& key, const Dot& from, const Dot& to) {
-  if (!cells_.expiries().any()) return;
-  const std::optional<Cell> row = cells_.load(expiry_name(key));
-  std::optional<Moment> expiry = row ? latest_moment(*row, from) : std::nullopt;
-  if (expiry && expiry->state != Moment::State::kDeleted) {
-    expiry->content = to;
-    assign(expiry_name(key), encode_moment(*expiry));
-  }
-}
-
 Dot LocalWriter::expire(const std::string& key) {
   if (trial_ != nullptr) return trial_write(key, std::nullopt, false);
   std::optional<Cell> old = cells_.load(key);
@@ -270,35 +261,6 @@ Dot LocalWriter::expire(const std::string& key) {
   if (old->has_register() && !mutants::end_wins) how.stamp = old->tag.stamp.just_after();
   cells_.give_back(key, *std::move(old));
   return write(key, std::nullopt, how);
-}
-
-void LocalWriter::hide_part(const std::string& key, const Cell& cell, const CellPart& part,
-                            ExpiryMark mark) {
-  if (trial_ != nullptr) return remove_part(key, cell, part, true);
-  mark = extended_mark(cell, part, std::move(mark));
-  // The value of a lease is only its TTL. It stays, for a keep-alive of an earlier grant.
-  if (is_element(key) && owner_of(key) == key) mark.restores = mark.hides;
-  assign(key, written_mark(cell, std::move(mark)), true);
-}
-
-std::size_t LocalWriter::answer_marks(const std::string& key) {
-  const Cell cell = cells_.load(key).value_or(Cell());
-  ExpiryMark mark = combined_mark(cell);
-  // Under its new dot, the mark would look concurrent with the times that have followed it.
-  mark.unanswered &= cells_.marks().awaited().contains(key) || mutants::answer_stays_unanswered;
-  std::optional<std::string> answer = written_mark(cell, std::move(mark));
-  const std::size_t bytes = answer ? answer->size() : 0;
-  assign(key, std::move(answer));
-  return bytes;
-}
-
-// Readers see no change, so a trial has nothing to do.
-void LocalWriter::finalize_marks(const std::string& key) {
-  const std::optional<Cell> cell = cells_.load(key);
-  if (trial_ != nullptr || !cell || !cell->marked) return;
-  ExpiryMark mark = combined_mark(*cell);
-  remove_part(key, *cell, {bool(mark.hides), std::move(mark.counts)}, true);
-  assign(key, std::nullopt, true);
 }
 
 void LocalWriter::remove_part(const std::string& key, const Cell& cell, const CellPart& part,

@@ -13,7 +13,6 @@
 
 #include "ap/replica/causal_state.h"
 #include "ap/replica/cell_store.h"
-#include "ap/replica/expiry_mark.h"
 #include "ap/replica/exposed_writes.h"
 #include "ap/replica/peer_table.h"
 #include "ap/replica/pusher.h"
@@ -56,13 +55,8 @@ class LocalWriter {
   void restore_slot(const std::string& key, const CounterSlot& slot);
   // Writes the register of `cell` again. The key keeps its counter.
   Dot rewrite(const std::string& key, const Cell& cell, std::optional<Stamp> stamp);
-  // Transfers a TTL, which applies to one version of a register (ap/replica/moment.h).
-  void move_expiry(const std::string& key, const Dot& from, const Dot& to);
   Dot expire(const std::string& key);
   void remove_part(const std::string& key, const Cell& cell, const CellPart& part, bool expiry);
-  void hide_part(const std::string& key, const Cell& cell, const CellPart& part, ExpiryMark mark);
-  std::size_t answer_marks(const std::string& key);
-  void finalize_marks(const std::string& key);
   // For ap/replica/key_editor.h. Nothing else may write between the two calls.
   LwwTag begin_key_write(Bucket bucket, std::optional<Stamp> stamp);
   void finish_key_write(ByteView key, const KeyState& delta, Stamp stamp, bool is_expiry);

@@ -27,7 +27,6 @@
 #include <vector>
 
 #include "ap/replica/expiry_mark.h"
-#include "ap/wire/mutants.h"
 #include "ap/wire/packed.h"
 #include "core/util/coding.h"
 #include "datatypes/element.h"
@@ -45,8 +44,6 @@ constexpr std::uint8_t kMomentSeen = 16;
 constexpr std::uint8_t kMomentTotals = 32;
 constexpr std::uint8_t kMomentContinues = 64;
 constexpr std::uint8_t kMomentAtQuorum = 128;
-
-constexpr std::size_t kSearchedCellsMax = 256;  // tombstones included
 
 std::optional<Cell> stored_cell(const Table& table, ByteView name) {
   std::optional<Cell> cell;
@@ -67,22 +64,6 @@ std::optional<Cell> stored_metadata(const Table& table, ByteView name) {
 std::uint64_t stored_generation(const Table& table, const std::string& key) {
   const std::optional<Cell> row = stored_cell(table, generation_name(key));
   return row && row->live() ? std::stoull(row->value) : 0;
-}
-
-// Whether a live cell of the key matches, or the key has more than `cells_max`.
-bool may_have_cell(const Table& table, const std::string& key, std::size_t cells_max,
-                   const std::function<bool(const Cell&, bool is_key)>& matches) {
-  const std::optional<Cell> own = stored_metadata(table, key);
-  bool found = own && own->live() && matches(*own, true);
-  std::size_t searched = 0;
-  for (const std::string& collection : live_collections(table, key)) {
-    table.scan(Space::kCell, collection, end_of_collection(collection), [&](ByteView, ByteView at) {
-      found =
-          found || ++searched > cells_max || (!is_tombstone(at) && matches(decode_cell(at), false));
-      return !found;
-    });
-  }
-  return found;
 }
 
 Moment read_moment(Reader& in) {
@@ -108,6 +89,21 @@ Moment read_moment(Reader& in) {
 }
 
 }  // namespace
+
+bool may_have_cell(const Table& table, const std::string& key, std::size_t cells_max,
+                   const std::function<bool(const Cell&, bool is_key)>& matches) {
+  const std::optional<Cell> own = stored_metadata(table, key);
+  bool found = own && own->live() && matches(*own, true);
+  std::size_t searched = 0;
+  for (const std::string& collection : live_collections(table, key)) {
+    table.scan(Space::kCell, collection, end_of_collection(collection), [&](ByteView, ByteView at) {
+      found =
+          found || ++searched > cells_max || (!is_tombstone(at) && matches(decode_cell(at), false));
+      return !found;
+    });
+  }
+  return found;
+}
 
 std::string encode_moment(const Moment& moment) {
   std::string out;
@@ -175,71 +171,16 @@ std::vector<Moment> applicable_moments(const Table& table, const std::string& ke
                              timed_content(stored_metadata(table, key), *row));
 }
 
-// A needless seal would hide the writes that follow the expiry, so this reads all cells.
-bool has_writes_outside(const Table& table, const std::string& key, const ExpiryContext& seen) {
-  const std::size_t cells_max = mutants::large_key_sealed ? kSearchedCellsMax : SIZE_MAX;
-  return may_have_cell(table, key, cells_max, [&](const Cell& cell, bool is_key) {
-    if (!is_key && cell.has_register() && !cell.deletes && !seen.covers(cell.tag.dot)) return true;
-    const auto is_outside = [&](const Dot& dot) { return !seen.covers(dot); };
-    const Counter counter = visible_part(cell).counter;
-    // The answer of a renewal counts as a write of the contents that it has kept.
-    return std::ranges::any_of(counter.slots(), is_outside, &CounterSlot::dot) ||
-           std::ranges::any_of(cell.siblings.all(), is_outside, &Sibling::dot);
-  });
-}
-
 bool has_survivors(const Table& table, const std::string& key, const std::vector<Moment>& times) {
   return may_have_cell(table, key, kSearchedCellsMax, [&](const Cell& cell, bool is_key) {
     return !is_whole(sealed_part(times, cell, is_key), cell);
   });
 }
 
-// Every expiry and restoration also writes to the key's own row. A result therefore holds until
-// that row changes, and a sliding TTL does not read the elements each time.
-std::optional<ExpiryContext> expired_writes(const Table& table, const std::string& key,
-                                            const Cell& own, const std::vector<Moment>& replaced) {
-  if (own.siblings.empty() || mutants::next_window_saves_restored) return std::nullopt;
-  std::optional<ExpiryContext> expired;
-  const auto add = [&](const ExpiryContext& more) {
-    if (!expired) expired = more;
-    expired->join(more);
-  };
-  for (const Moment& time : replaced) {
-    if (!time.expired || !time.seen) continue;
-    const auto is_known = [&](const Sibling& one) { return time.seen->covers(one.dot); };
-    if (std::ranges::all_of(own.siblings.all(), is_known)) return time.expired;
-    add(*time.expired);
-  }
-  for (const Sibling& one : own.siblings.all()) {
-    if (one.value) add(decode_mark(*one.value).seen);
-  }
-  if (!expired || mutants::held_write_counts_expired) return expired;
-  const auto exclude = [&](const Cell& cell) {
-    const CellPart held = visible_part(cell);
-    if (held.has_register) expired->end_before(cell.tag.dot);
-    for (const CounterSlot& slot : held.counter.slots()) expired->end_before(slot.dot());
-    return !expired->entries().entries().empty();
-  };
-  exclude(own);
-  for (const std::string& collection : live_collections(table, key)) {
-    table.scan_live_cells(collection, end_of_collection(collection), is_tombstone,
-                          [&](ByteView, ByteView bytes) { return exclude(decode_cell(bytes)); });
-  }
-  return expired;
-}
-
 std::int64_t lost_deadline(ByteView key, const Cell& loser, const Cell& expiry_row) {
   if (is_element(key) || loser.deletes) return 0;
   const std::optional<Moment> expiry = latest_moment(expiry_row, loser.tag.dot);
   return expiry && expiry->ms < kNever ? expiry->ms : 0;
-}
-
-bool is_persisted(const Table& table, const std::string& key) {
-  if (is_element(key)) return false;
-  const std::optional<Moment> latest = latest_expiry(applicable_moments(table, key));
-  return latest && latest->ms == kNever &&
-         (latest->content || !live_collections(table, key).empty() ||
-          stored_cell(table, key).value_or(Cell()).live());
 }
 
 std::vector<std::string> possible_collections(const Table& table, const std::string& key) {

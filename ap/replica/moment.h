@@ -5,6 +5,8 @@
 // not given it to what was written, and that stays.
 #pragma once
 
+#include <cstddef>
+#include <functional>
 #include <optional>
 #include <string>
 #include <vector>
@@ -45,18 +47,13 @@ inline std::optional<Moment> latest_moment(const Cell& row,
 // The deadline for the conflict log's entry of `loser`, or 0. Only a string has one.
 std::int64_t lost_deadline(ByteView key, const Cell& loser, const Cell& expiry_row);
 
-// Whether `key` has an increment or an element that `seen` does not cover.
-bool has_writes_outside(const Table& table, const std::string& key, const ExpiryContext& seen);
+inline constexpr std::size_t kSearchedCellsMax = 256;  // tombstones included
+// Whether a live cell of the key matches, or the key has more than `cells_max`.
+bool may_have_cell(const Table& table, const std::string& key, std::size_t cells_max,
+                   const std::function<bool(const Cell&, bool is_key)>& matches);
 // Whether the seals among `times` leave anything of `key`. A large collection is not searched, and
 // the answer for it is true.
 bool has_survivors(const Table& table, const std::string& key, const std::vector<Moment>& times);
-// Moment::expired for a time that replaces `replaced` now. It covers no visible write of `key`.
-// `own` is the key's own cell. No sync may be half merged.
-std::optional<ExpiryContext> expired_writes(const Table& table, const std::string& key,
-                                            const Cell& own, const std::vector<Moment>& replaced);
-// Whether a PERSIST applies to contents of `key`. It must stay stored, because a member that loses
-// data, or a removed member's last writes, can bring the earlier deadline back at any time.
-bool is_persisted(const Table& table, const std::string& key);
 // The names of the key's collections, in order: of all types, and of those that have elements.
 std::vector<std::string> possible_collections(const Table& table, const std::string& key);
 std::vector<std::string> live_collections(const Table& table, const std::string& key);

@@ -10,8 +10,8 @@
 //   counter    A salvaged reset is repeated first, for the increments that it had seen. The
 //              salvaged slot is then merged. No replica collects a reset until then
 //              (Stability::collect). An uncertain amount goes to the conflict log.
-//   siblings   A value returns only if the key has none. In a row of users, roles or expiry
-//              times, it also returns if it wins over the current one.
+//   siblings   A value returns only if the key has none. In a row of users or roles, it also
+//              returns if it wins over the current one.
 //
 // An increment or an element is not restored after the deadline of its key. A write that has moved
 // to another keyspace is not restored either, because its new dot would make it look misrouted.
@@ -35,7 +35,6 @@
 #include <string>
 #include <utility>
 
-#include "ap/replica/expiry_sealer.h"
 #include "ap/replica/key_restorer.h"
 #include "ap/replica/local_writer.h"
 #include "ap/replica/refill.h"
@@ -46,8 +45,8 @@ namespace capstan::ap {
 class Rebuild {
  public:
   Rebuild(Table& table, Journal& journal, const PeerTable& peers, const CausalState& causal,
-          CellStore& cells, const Stability& stability, LocalWriter& writer, ExpirySealer& sealer,
-          const KeyStore& keys, KeyEditor& editor)
+          CellStore& cells, const Stability& stability, LocalWriter& writer, const KeyStore& keys,
+          KeyEditor& editor)
       : table_(table),
         journal_(journal),
         peers_(peers),
@@ -55,7 +54,6 @@ class Rebuild {
         cells_(cells),
         stability_(stability),
         writer_(writer),
-        sealer_(sealer),
         keys_(keys),
         editor_(editor) {}
 
@@ -85,18 +83,8 @@ class Rebuild {
   std::string first_pending() const { return kept_name(state_.done) + '\0'; }
   void erase_restored();
   bool has_moved(const std::string& name, const Dot& dot) const;
-  std::optional<Cell> salvaged_expiry(const std::string& row) const;
-  bool has_expired(const std::string& row, const Cell& salvaged) const;
   void restore_row(const std::string& row, ByteView salvaged);
-  void restore(const std::string& row, const Cell& salvaged);
-  std::string restored_time(const std::string& salvaged) const;
-  void restore_register(const std::string& row, const Cell& salvaged, bool expired);
-  bool replaces_expiry(const std::string& name, const Sibling& salvaged,
-                       const Siblings& current) const;
-  void restore_expiry(const std::string& row, const Dot& original, const Dot& restored);
-  bool has_missing_expiry(const std::string& row) const;
-  void repeat_reset(const std::string& key, const Counter& salvaged);
-  void restore_slot(const std::string& key, const CounterSlot& slot, bool expired);
+  void restore_user_row(const std::string& name, const Cell& salvaged);
 
   Table& table_;  // for Space::kMeta only
   Journal& journal_;
@@ -105,7 +93,6 @@ class Rebuild {
   CellStore& cells_;
   const Stability& stability_;
   LocalWriter& writer_;
-  ExpirySealer& sealer_;
   const KeyStore& keys_;
   KeyEditor& editor_;
   RefillState state_;

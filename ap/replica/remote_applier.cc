@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <array>
+#include <functional>
 #include <set>
 #include <span>
 #include <utility>
@@ -15,29 +16,6 @@
 #include "datatypes/element.h"
 
 namespace capstan::ap {
-namespace {
-
-// Whether a mark of `cell` keeps the register of `local`, and the sender does not know that.
-bool has_unseen_restore(const Cell& cell, const Cell& local, const auto& sender_saw) {
-  return cell.marked && std::ranges::any_of(cell.siblings.all(), [&](const Sibling& one) {
-           const ExpiryMark mark = one.value ? decode_mark(*one.value) : ExpiryMark();
-           return mark.restores && mark.restores == content_of(local) &&
-                  (mark.unsent || !sender_saw(one.dot));
-         });
-}
-
-// A sync can bring the expiry row of a value after the value has lost.
-void add_deadlines(ConflictLog& log, const std::string& row, const Cell& expiry) {
-  if (log.total() == 0 || !is_expiry(row) || is_element(row.substr(expiry_set().size()))) return;
-  for (const Moment& time : moments_of(expiry.siblings)) {
-    if (!time.content || !log.has({time.content, false})) continue;
-    const std::int64_t ms = latest_moment(expiry, time.content).value_or(time).ms;
-    if (ms > 0 && ms < kNever)
-      log.add({.key = {}, .loser = {{{}, time.content}}, .expires_ms = ms});
-  }
-}
-
-}  // namespace
 
 void RemoteApplier::receive(MemberId from, Delta&& delta) {
   if (!causal_.follows(delta) || !causal_.has_dependencies(delta)) {
@@ -49,13 +27,13 @@ void RemoteApplier::receive(MemberId from, Delta&& delta) {
 
 void RemoteApplier::deliver(Delta& delta) {
   if (!merger_.accepts(delta)) return;  // a sync brings it
-  sealer_.before_merge(delta);
+  cells_.row_expiry().before_merge(delta);
   writer_.close_batch();
   if (!delta.packed) delta.packed = shared_bytes(pack_delta(delta));
   apply(delta);
   merger_.finish();
   journal_.log_pushed(delta.packed);
-  sealer_.after_merge();
+  cells_.row_expiry().after_merge();
 }
 
 void RemoteApplier::drain_buffer() {
@@ -106,7 +84,7 @@ void RemoteApplier::apply(Delta& delta) {
 
 // Each part is one WAL record. Replay drops the parts unless the last one reached the disk.
 void RemoteApplier::receive(const std::vector<SyncSlice>& parts, const SyncProgress& progress) {
-  sealer_.before_merge(parts);
+  cells_.row_expiry().before_merge(parts);
   writer_.close_batch();
   std::vector<std::string> heads;
   for (const SyncSlice& part : parts) {
@@ -126,7 +104,7 @@ void RemoteApplier::receive(const std::vector<SyncSlice>& parts, const SyncProgr
     journal_.log_data(std::move(heads[i]), parts[i].packed);
   }
   stale_.write_deletes();
-  sealer_.after_merge();
+  cells_.row_expiry().after_merge();
   drain_buffer();
 }
 
@@ -210,7 +188,7 @@ void RemoteApplier::apply(const SyncSlice& slice, const SliceContext& context,
     const auto saw = [seen = causal_.context(bucket)](const Dot& dot) { return seen.covers(dot); };
     const bool new_register = state.dot && !saw(state.dot);
     // A full sync can show an old copy that its mark was answered long ago.
-    const bool may_unmark = slice.full && cells_.marks().any();
+    const bool may_unmark = slice.full && cells_.row_expiry().has_marks();
     if (!new_register && !may_unmark &&
         std::ranges::all_of(state.counter.slots(), saw, &CounterSlot::dot) &&
         std::ranges::all_of(state.siblings.all(), saw, &Sibling::dot)) {
@@ -220,7 +198,7 @@ void RemoteApplier::apply(const SyncSlice& slice, const SliceContext& context,
     if (!context.drops.empty() &&
         std::ranges::binary_search(context.drops, std::pair(state.key, state.dot))) {
       stale_.discard_register(state.key, {state.stamp, state.dot}, state.value);
-    } else if (new_register || (cells_.marks().any() && lacks_value(state))) {
+    } else if (new_register || (cells_.row_expiry().has_marks() && lacks_value(state))) {
       cell.tag = {state.stamp, state.dot};
       cell.deletes = state.deletes;
       cell.value = state.value;
@@ -228,7 +206,6 @@ void RemoteApplier::apply(const SyncSlice& slice, const SliceContext& context,
     cell.counter = state.counter;
     if (!context.drops.empty()) stale_.discard_slots(state.key, cell.counter, context.drops);
     cell.siblings = state.siblings;
-    if (!mutants::late_deadline_unlisted) add_deadlines(cells_.books().log(), state.key, cell);
     merge(bucket, state.key, std::move(cell), sender(bucket));
   }
   for (const auto& [key, dot] : context.drops) {
@@ -272,21 +249,16 @@ void RemoteApplier::merge(Bucket bucket, const std::string& key, Cell&& incoming
   const std::optional<Cell> old = cells_.load(key);
   const Cell& local = old ? *old : kAbsent;
   const auto saw = [&](const Dot& dot) { return causal_.context(bucket).covers(dot); };
-  if (incoming.siblings.live() && takes_marks(key)) {
-    incoming.marked = true;
-    const bool is_own =
-        sender.source != Source::kSlice && sender.write.actor.node == causal_.node();
-    if (!is_own && !mutants::renewal_ignored) overrule_marks(bucket, key, local, incoming);
-  }
+  const bool is_sync = sender.source == Source::kSlice;
+  const bool is_renewed = cells_.row_expiry().before_join(
+      key, local, incoming,
+      {is_sync, !is_sync && sender.write.actor.node == causal_.node(), std::cref(sender)});
   if (!mutants::old_slots_return) drop_collected_slots(local, incoming, saw);
   CellMerge merged = merge_cell(
       local, incoming, [&](const Dot& dot) { return !mutants::siblings_return && saw(dot); },
       sender, {.whole_state = sender.source == Source::kSlice, .local_node = causal_.node()});
   if (incoming.has_register()) causal_.clock().observe(incoming.tag.stamp);
-  // A write such as APPEND has replaced a value that its writer took for expired.
-  const bool loses_renewed =
-      merged.outcome == RegisterMerge::kSuperseded && !is_element(key) && !incoming.deletes &&
-      (has_unseen_restore(local, local, sender) || has_unseen_restore(incoming, local, sender));
+  const bool loses_renewed = is_renewed && merged.outcome == RegisterMerge::kSuperseded;
   note_register(key, loses_renewed ? RegisterMerge::kLocalLost : merged.outcome, local, incoming,
                 sender);
   note_counter(key, local.counter, incoming.counter, sender);
@@ -302,38 +274,6 @@ void RemoteApplier::merge(Bucket bucket, const std::string& key, Cell&& incoming
   Cell result = std::move(merged).result(local, std::move(incoming));
   if (!result.counter.empty()) note_hidden_increments(key, result);
   cells_.store(bucket, key, std::move(result), old, cause);
-}
-
-// The decision reads no clock, so WAL replay repeats it. It ignores a time that the same sync has
-// brought, because the rows merged before that time are gone. The writer of that time answers.
-void RemoteApplier::overrule_marks(Bucket bucket, const std::string& key, const Cell& local,
-                                   Cell& incoming) {
-  if (!cells_.expiries().any()) return;
-  const std::string owner = owner_of(key);
-  const std::optional<Cell> times = cells_.load(expiry_name(owner));
-  if (!times || !times->live()) return;
-  std::vector<Renewal> renewals =
-      renewals_of(*times, owner == key ? local : cells_.load(owner).value_or(Cell()));
-  std::erase_if(renewals, [&](const Renewal& one) {
-    return !causal_.vector().covers(one.dot) && !one.time.continues;
-  });
-  RowRole role = RowRole::kElement;
-  if (owner == key) {
-    role = cells_.marks().awaited().contains(key) ? RowRole::kAwaitedKey : RowRole::kKey;
-  }
-  for (const Sibling& one : std::vector(incoming.siblings.all())) {
-    if (!one.value || causal_.context(bucket).covers(one.dot)) continue;
-    ExpiryMark mark = decode_mark(*one.value);
-    // During a sync, a pushed time can arrive before a mark that it follows. Its context then names
-    // the mark's incarnation. A new mark of an omitted incarnation comes from an old copy.
-    std::vector<Renewal> concurrent = renewals;
-    std::erase_if(concurrent, [&](const Renewal& renewal) {
-      return follows_mark(renewal.time, one.dot) &&
-             (renewal.time.seen->entries().covers(one.dot) || mutants::lower_incarnation_seen) &&
-             !mutants::next_window_overrules;
-    });
-    if (overrule(mark, concurrent, local, role)) replace_mark(incoming.siblings, one.dot, mark);
-  }
 }
 
 // A delta whose writer had seen the local write replaced exactly that write, because this replica
@@ -388,10 +328,7 @@ void RemoteApplier::note_register(const std::string& key, RegisterMerge outcome,
   }
   if (incoming.tag < *collected && !incoming.deletes && !journal_.replaying()) {  // violates I9
     ++resurrections_;
-    journal_.report(
-        {true, "returned",
-         "a deleted key reappeared because a replica still had it; delete it again to remove it",
-         key_of_row(key)});
+    journal_.report_revived(key_of_row(key));
   }
 }
 

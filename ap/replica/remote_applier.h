@@ -12,7 +12,6 @@
 #include <vector>
 
 #include "ap/replica/delta_buffer.h"
-#include "ap/replica/expiry_sealer.h"
 #include "ap/replica/key_merger.h"
 #include "ap/replica/local_writer.h"
 #include "ap/replica/log_record.h"
@@ -33,8 +32,8 @@ struct SyncProgress {
 class RemoteApplier {
  public:
   RemoteApplier(Journal& journal, CausalState& causal, CellStore& cells, DeltaBuffer& buffer,
-                Stability& stability, LocalWriter& writer, StaleWrites& stale, ExpirySealer& sealer,
-                KeyStore& keys, KeyMerger& merger)
+                Stability& stability, LocalWriter& writer, StaleWrites& stale, KeyStore& keys,
+                KeyMerger& merger)
       : journal_(journal),
         causal_(causal),
         cells_(cells),
@@ -42,7 +41,6 @@ class RemoteApplier {
         stability_(stability),
         writer_(writer),
         stale_(stale),
-        sealer_(sealer),
         keys_(keys),
         merger_(merger) {}
 
@@ -60,7 +58,7 @@ class RemoteApplier {
   KeyMerger& keys() { return merger_; }
   const DeltaBuffer& buffer() const { return buffer_; }
   // How often a write older than a collected tombstone has revived its key.
-  std::uint64_t resurrections() const { return resurrections_; }
+  std::uint64_t resurrections() const { return resurrections_ + merger_.resurrections(); }
 
  private:
   enum class Source : std::uint8_t { kDelta, kExpiryDelta, kSlice };
@@ -84,7 +82,6 @@ class RemoteApplier {
   bool lacks_value(const CellState& state) const;
   void drop(const std::string& key, const Dot& dot, bool sender_saw);
   void merge(Bucket bucket, const std::string& key, Cell&& incoming, const Sender& sender);
-  void overrule_marks(Bucket bucket, const std::string& key, const Cell& local, Cell& incoming);
   std::int64_t deadline_of(const std::string& key, const Cell& loser) const;
   void note_hidden_increments(const std::string& key, const Cell& cell);
   void note_register(const std::string& key, RegisterMerge outcome, const Cell& local,
@@ -100,7 +97,6 @@ class RemoteApplier {
   Stability& stability_;
   LocalWriter& writer_;
   StaleWrites& stale_;
-  ExpirySealer& sealer_;
   KeyStore& keys_;
   KeyMerger& merger_;
   std::uint64_t resurrections_ = 0;

@@ -13,15 +13,6 @@
 namespace capstan::ap {
 namespace {
 
-bool covers_marks(const Claim& claim, const std::optional<Cell>& cell) {
-  return !cell || std::ranges::all_of(cell->siblings.all(), [&](const Sibling& mark) {
-    return claim.vector.covers(mark.dot);
-  });
-}
-
-}  // namespace
-namespace {
-
 // A joiner can restart before it has the member list. Without peers, every write looks stable.
 bool awaits_member_list(const PeerTable& peers, MemberId self) {
   if (!peers.all().empty() || peers.group().empty() || mutants::lone_joiner_collects) return false;
@@ -36,9 +27,7 @@ bool awaits_member_list(const PeerTable& peers, MemberId self) {
 Replica::Replica(ReplicaOptions options, Table& table)
     : options_(std::move(options)), table_(table) {
   for (const MemberId peer : options_.peers) add_peer(peer);
-  if (!stores_keys()) return;
-  books().log().tell_elements_apart();
-  sealer_.turn_off();
+  if (stores_keys()) books().log().tell_elements_apart();
 }
 
 bool Replica::wants_keys() const {
@@ -54,7 +43,6 @@ void Replica::use_keys() {
   client_.cancel({});  // an import
   if (!journal_.replaying()) stage_.drop();
   buffer_.drop_if([](MemberId, const Actor&) { return true; });
-  sealer_.turn_off();
   conversion_->begin();
 }
 
@@ -107,17 +95,6 @@ bool Replica::collect_keys(bool may_write, bool is_first) {
                          !excluded_.empty();
   return sweeper_.collect({must_stay ? VersionVector() : stability_.collectable(),
                            !has_staged_sync(), may_write && !is_publishing(), is_first});
-}
-
-// During a sync, only the bucket of the expiry row tells which renewals this replica has merged.
-std::optional<ExpiryMark> Replica::new_mark(const std::string& key, std::int64_t ms) const {
-  if (cluster_version() < ClusterVersion::k4 || mutants::expiry_is_final) return std::nullopt;
-  const VersionVector seen = bucket_vector(bucket_of(expiry_name(key)));
-  return ExpiryMark{.ms = ms, .seen = stability_.context_of(seen)};
-}
-
-ExpiryContext Replica::shown_context() const {
-  return whole() ? stability_.context_of(vector()) : stability_.context_of(shown());
 }
 
 // ---- Durability ---------------------------------------------------------------------------------
@@ -320,39 +297,7 @@ bool Replica::took_over(MemberId peer) const {
   const Claim* claim = stability_.settled(peer);
   if (claim == nullptr || claim->keeps_back) return false;
   if (!conflicts_.has_log_of(peer) && !mutants::conflicts_left_behind) return false;
-  const auto has_seen_marks = [&](const std::string& key) {
-    return covers_marks(*claim, load(key));
-  };
-  return std::ranges::all_of(marks().awaited(), has_seen_marks) || mutants::contents_left_behind;
-}
-
-std::size_t Replica::answer_marks(const std::string& row) {
-  const std::size_t bytes = writer_.answer_marks(row);
-  last_answer_ = {actor(), vector().of(actor())};
-  return bytes;
-}
-
-// One awaited key stands for all, because a sync delivers the marks together.
-bool Replica::exchanges_contents() const {
-  if (owes_answers() || (last_answer_ && peers_.holders(last_answer_) == 0)) return true;
-  if (marks().awaited().empty()) return false;
-  const std::optional<Cell> awaited = load(*marks().awaited().begin());
-  return std::ranges::any_of(peers_.all(), [&](const auto& at) {
-    const Claim* claim = stability_.settled(at.first);
-    return at.second.reachable &&
-           (claim == nullptr || claim->keeps_back || !covers_marks(*claim, awaited));
-  });
-}
-
-// A settled claim proves that the marks of that peer have arrived.
-bool Replica::may_owe_contents(const VersionVector& writes) const {
-  if (!moments().any() || cluster_version() < ClusterVersion::k4 || mutants::contents_left_behind) {
-    return false;
-  }
-  return owes_answers() || std::ranges::none_of(peers_.all(), [&](const auto& at) {
-           const Claim* claim = stability_.settled(at.first);
-           return claim != nullptr && claim->vector.covers(writes);
-         });
+  return row_expiry_->has_seen_marks(*claim);
 }
 
 // ---- Heartbeats ---------------------------------------------------------------------------------
@@ -456,7 +401,7 @@ void Replica::check_actor(const VersionVector& seen, const Actor& known_as) {
                      "peers know a later start of this node, so its data directory is outdated or "
                      "another process has used its name. Continuing with a new incarnation"});
   }
-  if (cluster_version() >= ClusterVersion::k4) timestamps_.repeat_renewals(seen);
+  if (cluster_version() >= ClusterVersion::k4) row_expiry_->repeat_renewals(seen);
 }
 
 // ---- Deltas and anti-entropy --------------------------------------------------------------------

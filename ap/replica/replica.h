@@ -96,22 +96,7 @@ class Replica {
   void remove_part(const std::string& key, const Cell& cell, const CellPart& part, bool expiry) {
     writer_.remove_part(key, cell, part, expiry);
   }
-  // See ap/replica/expiry_mark.h. The mark of an expiry of `key` at `ms`, which hides nothing yet.
-  // nullopt: the cluster version has no marks.
-  std::optional<ExpiryMark> new_mark(const std::string& key, std::int64_t ms) const;
-  // Expires some writes of `cell`: tentatively with a mark, and otherwise finally.
-  void expire_part(const std::string& row, const Cell& cell, const CellPart& part,
-                   const std::optional<ExpiryMark>& mark) {
-    mark ? writer_.hide_part(row, cell, part, *mark) : writer_.remove_part(row, cell, part, true);
-  }
-  // Publishes the changes that a renewal has made to the marks of a row. Returns the bytes written.
-  std::size_t answer_marks(const std::string& row);
-  // Whether renewed contents have yet to reach any peer, or may still come from a reachable one.
-  bool exchanges_contents() const;
-  // Turns the marks of a row into tombstones.
-  void finalize_marks(const std::string& row) { writer_.finalize_marks(row); }
-  MarkIndex& marks() { return stores_keys() ? no_marks_ : cells_.marks(); }
-  const MarkIndex& marks() const { return stores_keys() ? no_marks_ : cells_.marks(); }
+  legacy::RowExpiry& row_expiry() const { return *row_expiry_; }
   // Closes a large batch. Call it between requests, or where a long request may be split.
   void cut_if_large() { writer_.close_batch_if_large(); }
   // Runs `request` and then discards its writes. A row that is too large exceeds `budget`.
@@ -153,14 +138,11 @@ class Replica {
   // Whether a deadline may have passed by then.
   bool may_expire(Micros upto) const {
     return stores_keys() ? keys_.schedule().may_be_due(upto / kMillisecond)
-                         : moments().maybe_due(upto / kMillisecond);
+                         : cells_.expiries().maybe_due(upto / kMillisecond);
   }
 
   // Returns tombstones too.
   std::optional<Cell> load(ByteView key) const { return cells_.load(key); }
-  const std::optional<Moment>& expiry_of(const std::string& key) const {
-    return cells_.expiry_of(key);
-  }
   void give_back(ByteView key, Cell&& cell) const { cells_.give_back(key, std::move(cell)); }
 
   void receive(MemberId from, Delta delta);
@@ -219,7 +201,6 @@ class Replica {
   const VersionVector& vector() const { return causal_.vector(); }
   // Includes the buckets that are ahead during a sync. A reader may have seen any of these writes.
   VersionVector shown() const { return causal_.joined_vector(); }
-  ExpiryContext shown_context() const;
   // The vector at the end of the sync that is being merged, if there is one.
   VersionVector visible_vector() const {
     VersionVector all = vector();
@@ -229,14 +210,18 @@ class Replica {
   VersionVector bucket_vector(Bucket bucket) const { return causal_.context(bucket).vector(); }
   bool whole() const { return !causal_.any_ahead(); }
   // Whether the digest can differ from that of another replica with the same vectors.
-  bool owes_writes() const { return owes_answers() || is_converting() || has_partial_merge(); }
+  bool owes_writes() const {
+    return row_expiry_->pending().owes_answers || is_converting() || has_partial_merge();
+  }
   std::uint64_t ahead_hash() const { return causal_.ahead_hash() + (owes_writes() ? 1 : 0); }
   Hash128 digest() const { return cells_.digest(); }
   Revision revision() const { return cells_.revision(); }
   std::uint64_t keys() const {
     return cells_.keys() + keys_.totals().keys;
   }  // without collections that are rows
-  std::uint64_t expiring_keys() const { return cells_.expiring_keys() + keys_.totals().expiring; }
+  std::uint64_t expiring_keys() const {
+    return row_expiry_->expiring_keys() + keys_.totals().expiring;
+  }
   std::uint64_t tombstones() const { return cells_.tombstones() + keys_.totals().with_garbage; }
   std::size_t index_size() const { return cells_.index().size(); }
   const VersionVector& trimmed() const { return stability_.trimmed(); }
@@ -287,8 +272,6 @@ class Replica {
   bool met(MemberId peer) const { return stability_.settled(peer) != nullptr; }
   // As met(), and the peer has no salvaged writes, renewed contents or conflicts left to send.
   bool took_over(MemberId peer) const;
-  // Whether every peer that holds `writes` may still lack the contents that they have renewed.
-  bool may_owe_contents(const VersionVector& writes) const;
 
   // See ap/replica/provisional_writes.h. Until the close, pass in no heartbeat, delta or chunk.
   void open_provisional() { provisional_.open(causal_.clock().last()); }
@@ -318,18 +301,12 @@ class Replica {
   // See Engine.
   void note_changes(bool on) { cells_.track_changes(on); }
   std::set<std::string> take_changed() { return cells_.take_changed(); }
-  // The schedule of expiring keys (datatypes/expiry.h).
-  const Moments& moments() const { return stores_keys() ? no_expiries_ : cells_.expiries(); }
-  // The keys whose seals remote writes have affected since the previous call.
-  bool has_seal_notices() const { return sealer_.has_notices(); }
-  SealNotices take_seal_notices() { return sealer_.take_notices(); }
   ClusterVersion cluster_version() const { return options_.cluster_version(); }
   // Counts the changes to the rows of ap/engine/auth.h.
   std::uint64_t changes_of_users() const { return cells_.user_changes(); }
   KeyEvents& key_events() { return cells_.key_events(); }
 
  private:
-  bool owes_answers() const { return !marks().unsent().empty(); }
   // Whether this replica has yet to publish writes that its peers must not collect tombstones for.
   bool withholds_writes() const { return keeps_back() || owes_writes(); }
   bool wants_keys() const;
@@ -361,6 +338,8 @@ class Replica {
   ConflictExchange conflicts_{options_, journal_, peers_, stability_, cells_.books().log()};
   Pusher pusher_{options_, journal_, exposed_, zones_};
   LocalWriter writer_{options_, journal_, peers_, causal_, cells_, provisional_, exposed_, pusher_};
+  const std::unique_ptr<legacy::RowExpiry> row_expiry_ = legacy::make_row_expiry(
+      {options_, table_, peers_, causal_, cells_, keys_, stability_, writer_});
   KeyEditor editor_{options_, journal_, causal_, cells_, keys_, writer_};
   const std::unique_ptr<legacy::Conversion> conversion_ =
       legacy::make_conversion(table_, causal_, cells_, keys_, writer_, editor_);
@@ -370,19 +349,14 @@ class Replica {
   TimestampRepair timestamps_{journal_, peers_,  causal_, cells_, provisional_,
                               exposed_, writer_, keys_,   editor_};
   StaleWrites stale_{journal_, causal_, cells_, exposed_, stability_, writer_};
-  ExpirySealer sealer_{options_, causal_, cells_, stability_, writer_};
-  Rebuild rebuild_{table_,     journal_, peers_,  causal_, cells_,
-                   stability_, writer_,  sealer_, keys_,   editor_};
-  RemoteApplier applier_{journal_, causal_, cells_,  buffer_, stability_,
-                         writer_,  stale_,  sealer_, keys_,   merger_};
+  Rebuild rebuild_{table_, journal_, peers_, causal_, cells_, stability_, writer_, keys_, editor_};
+  RemoteApplier applier_{journal_, causal_, cells_, buffer_, stability_,
+                         writer_,  stale_,  keys_,  merger_};
   SyncStage stage_{options_, table_, journal_, causal_, cells_, keys_.partial_merges(), applier_};
   SyncClient client_{options_, rng_,    journal_, peers_, causal_, cells_,
                      keys_,    writer_, applier_, stage_, zones_};
   SyncServer server_{options_, rng_,     journal_,   causal_, cells_,
                      keys_,    exposed_, stability_, writer_, stage_};
-  MarkIndex no_marks_{table_};  // the rules for rows find no work in a store of keys
-  Moments no_expiries_{table_};
-  Dot last_answer_;
   std::vector<MemberId> excluded_;
 };
 

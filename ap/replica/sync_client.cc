@@ -236,7 +236,8 @@ void SyncClient::send_request() {
   for (std::size_t b = 0; request.full && b < kBuckets; ++b) {
     request.digests.push_back(cells_.digest(b));
     // The server may have garbage-collected a write that is only hidden here.
-    const bool has_hidden = cells_.marks().any_in(b) || keys_.totals().with_garbage_in[b] > 0;
+    const bool has_hidden =
+        cells_.row_expiry().has_marks(b) || keys_.totals().with_garbage_in[b] > 0;
     if (has_hidden && !mutants::hidden_rows_uncompared) ++request.digests.back().low;
   }
   applier_.keys().ask_for_keys(request);

@@ -191,7 +191,7 @@ void SyncServer::compare(MemberId to, Session& session) {
 bool SyncServer::needs_whole(const SyncRequest& request, Bucket bucket) const {
   const BucketContext theirs{request.vector, find_ahead(request.ahead, bucket)};
   const bool has_hidden =
-      cells_.marks().any_in(bucket) || keys_.totals().with_garbage_in[bucket] > 0;
+      cells_.row_expiry().has_marks(bucket) || keys_.totals().with_garbage_in[bucket] > 0;
   const bool has_marks = has_hidden && !mutants::stable_marks_unsent;
   return request.full && (has_marks || request.digests[bucket] != cells_.digest(bucket)) &&
          !theirs.covers(stability_.trimmed());

@@ -4,9 +4,7 @@
 #include <cstdlib>
 #include <vector>
 
-#include "ap/replica/expiry_mark.h"
 #include "ap/replica/log_record.h"
-#include "ap/replica/moment.h"
 #include "ap/wire/mutants.h"
 
 namespace capstan::ap {
@@ -40,7 +38,9 @@ void TimestampRepair::rewrite_exposed(const Beat& beat) {
     count += registers;
   }
   if (count == 0) return;
-  for (const std::string& key : keys) restamp(key, *cells_.load(key), std::nullopt);
+  for (const std::string& key : keys) {
+    cells_.row_expiry().restamp(key, *cells_.load(key), std::nullopt);
+  }
   journal_.report(
       {false, "clock_behind",
        "this node restarted with missing data and its clock behind: " + std::to_string(count) +
@@ -108,51 +108,6 @@ void TimestampRepair::correct_key_deadlines(Micros tolerance) {
   }
 }
 
-void TimestampRepair::repeat_renewals(const VersionVector& seen) {
-  Actor unknown;
-  for (const auto& [actor, last] : seen.entries()) {
-    if (actor.node == causal_.node() && !causal_.vector().of(actor)) unknown = actor;
-  }
-  if (!unknown.node || mutants::old_copy_renewal_seen) return;
-  const VersionVector own = causal_.vector();
-  for (const auto& [actor, last] : own.entries()) {
-    if (actor.node != unknown.node || actor > unknown || seen.covers({actor, last}) ||
-        repeated_.covers({actor, last})) {
-      continue;
-    }
-    repeated_.raise(actor, last);
-    std::vector<std::string> rows;
-    cells_.index().of(actor, last, rows);
-    for (const std::string& row : rows) {
-      if (is_expiry(row)) repeat_renewal(row, actor, seen.of(actor));
-    }
-  }
-}
-
-void TimestampRepair::repeat_renewal(const std::string& row, const Actor& actor, Sequence shared) {
-  const Cell cell = cells_.load(row).value_or(Cell());
-  const std::optional<Moment> latest = latest_expiry(moments_of(cell.siblings));
-  if (!latest || !latest->open()) return;
-  const auto is_unshared = [&](const Sibling& one) {
-    return one.value && one.dot.actor == actor && one.dot.sequence > shared &&
-           decode_moment(*one.value) == *latest;
-  };
-  if (std::ranges::none_of(cell.siblings.all(), is_unshared)) return;
-  writer_.assign(row, encode_moment(*latest));
-  writer_.close_batch_if_large();
-}
-
-void TimestampRepair::restamp(const std::string& key, const Cell& cell,
-                              std::optional<Stamp> stamp) {
-  // The new dot would escape a seal that is still removing the rows of a collection.
-  if (owner_of(key) != key && cells_.expiries().any() && !mutants::correction_revives &&
-      sealed_part(applicable_moments(cells_.table(), owner_of(key)), cell, false).has_register) {
-    writer_.write(key, std::nullopt, {.resets_counter = false, .stamp = stamp});
-    return;
-  }
-  writer_.move_expiry(key, cell.tag.dot, writer_.rewrite(key, cell, stamp));
-}
-
 bool TimestampRepair::needs_correction(Micros tolerance) const {
   if (!provisional_.any()) return false;
   const ClockReading& time = causal_.time();
@@ -163,18 +118,6 @@ bool TimestampRepair::needs_correction(Micros tolerance) const {
     return std::abs(time.now - age - then.now) > tolerance ||
            time.latest - age - then.latest > tolerance;
   });
-}
-
-// A TTL that counted from a slow clock would end early on every replica.
-void TimestampRepair::correct_deadline(const std::string& row, Micros tolerance) {
-  const Cell cell = cells_.load(row).value_or(Cell());
-  for (const Sibling& one : cell.siblings.all()) {
-    if (!one.value || one.dot.actor != causal_.actor()) continue;
-    const Micros short_by = shortfall_of(one.dot);
-    Moment expiry = decode_moment(*one.value);
-    expiry.ms += short_by / kMillisecond;
-    if (short_by > tolerance && expiry.ms < kNever) writer_.assign(row, encode_moment(expiry));
-  }
 }
 
 void TimestampRepair::correct_provisional(Beat peer, Micros tolerance, bool conclusive) {
@@ -191,8 +134,11 @@ void TimestampRepair::correct_provisional(Beat peer, Micros tolerance, bool conc
     cells_.index().of(actor, last, keys);
   }
   const VersionVector provisional = provisional_.dots();
+  const auto shortfall = [&](const Dot& write) {
+    return shortfall_of(write) > tolerance ? shortfall_of(write) : 0;
+  };
   for (const std::string& key : keys) {
-    if (is_expiry(key)) correct_deadline(key, tolerance);
+    if (is_expiry(key)) cells_.row_expiry().correct_deadline(key, shortfall);
   }
   correct_key_deadlines(tolerance);
 
@@ -219,7 +165,7 @@ void TimestampRepair::correct_provisional(Beat peer, Micros tolerance, bool conc
     const Stamp stamp = corrected(cell.tag);
     clock.observe(stamp);
     if (stamp == cell.tag.stamp) continue;
-    restamp(key, cell, stamp);
+    cells_.row_expiry().restamp(key, cell, stamp);
     writer_.close_batch_if_large();
     ++count;
   }

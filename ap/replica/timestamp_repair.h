@@ -5,10 +5,6 @@
 // A provisional write (ap/replica/provisional_writes.h) can get a lower one than it had. That is
 // safe because no peer has seen the original, and because the new timestamp still exceeds
 // everything that the replica has shared or received.
-//
-// An incarnation is a timestamp too. A node that starts from an old copy can write below an
-// incarnation of which it does not know. The peers' expiries count such writes as seen
-// (crdt/expiry_context.h), so the node sets their expiry times again under its current actor.
 #pragma once
 
 #include <functional>
@@ -39,9 +35,6 @@ class TimestampRepair {
 
   // Checks the exposed writes against the tombstone GC horizon in a peer's heartbeat.
   void check_exposed(MemberId from, const Beat& beat);
-  // Call with a peer's vector before any of its data is merged, and after the actor has been
-  // checked.
-  void repeat_renewals(const VersionVector& seen);
 
   // See the functions of the same names in ap/replica/replica.h.
   bool needs_correction(Micros tolerance) const;
@@ -50,7 +43,6 @@ class TimestampRepair {
 
  private:
   void rewrite_exposed(const Beat& beat);
-  void restamp(const std::string& key, const Cell& cell, std::optional<Stamp> stamp);
   // Rewrites the registers among `writes` for which `stamp_for` has a new timestamp. A null one
   // stands for the next of the HLC. Returns their number.
   using StampFor = std::function<std::optional<Stamp>(const LwwTag&)>;
@@ -58,8 +50,6 @@ class TimestampRepair {
   std::set<std::string> keys_with(const VersionVector& writes) const;
   Micros shortfall_of(const Dot& write) const;
   void correct_key_deadlines(Micros tolerance);
-  void repeat_renewal(const std::string& row, const Actor& actor, Sequence shared);
-  void correct_deadline(const std::string& row, Micros tolerance);
 
   Journal& journal_;
   const PeerTable& peers_;
@@ -70,7 +60,6 @@ class TimestampRepair {
   LocalWriter& writer_;
   const KeyStore& keys_;
   KeyEditor& editor_;
-  VersionVector repeated_;  // the actors whose expiry times have been set again
 };
 
 }  // namespace capstan::ap

@@ -3,11 +3,13 @@
 // again. Each input is taken as it is, as edits of a valid message, and as edits of a valid body.
 #include <cstddef>
 #include <cstdint>
+#include <memory>
 #include <string>
 #include <vector>
 
 #include "ap/wire/packed.h"
 #include "core/util/check.h"
+#include "crdt/key/key.h"
 #include "net/peer/codec_ap.h"
 #include "tests/fuzz/edited.h"
 #include "tests/fuzz/reached.h"
@@ -17,12 +19,40 @@ namespace {
 
 using namespace capstan;
 
+// A hash with a counter and a TTL, as a delta and in the parts of a sync.
+std::vector<ap::Body> key_bodies() {
+  const Dot write{{{1}, 1}, {1}};
+  KeyState key;
+  KeyUpkeep upkeep;
+  KeyCommand command({key.head, key.cells, upkeep}, {{100}, write});
+  command.put("hfield", "value");
+  command.add("hcount", 5);
+  command.renew(1000);
+
+  ap::Delta delta;
+  delta.origin = write.actor;
+  delta.first = delta.last = write.sequence;
+  delta.updates.emplace_back().key = "k";
+  delta.updates.back().state = std::make_shared<const KeyState>(command.delta());
+  ap::SyncSlice slice;
+  for (KeyCursor cursor{true}; slice.cells.empty() || cursor.next;) {
+    slice.cells.emplace_back().key = "k";
+    slice.cells.back().state =
+        std::make_shared<const KeyState>(cursor.read(key.head, key.cells, {}, 1));
+  }
+  return {delta, slice};
+}
+
 // The envelopes, and the bodies with their kind before them.
 std::vector<std::string> valid_messages, valid_bodies;
 const bool filled = [] {
   for (const ap::Message& message : ap::samples::all_kinds()) {
     valid_messages.push_back(net::encode(message));
     valid_bodies.push_back(static_cast<char>(ap::kind_of(message.body)) + ap::pack(message.body));
+  }
+  for (const ap::Body& body : key_bodies()) {
+    valid_bodies.push_back(static_cast<char>(ap::kind_of(body)) + ap::pack(body));
+    CAPSTAN_ASSERT(ap::unpack(ap::kind_of(body), shared_bytes(ap::pack(body))).has_value());
   }
   return true;
 }();

@@ -441,5 +441,28 @@ def the_traffic_of_a_removal_does_not_grow_with_the_key(cluster, _ttl, add, remo
     assert 0 < traffic[100_000] < traffic[10] + 50_000, traffic
 
 
+SIZE_COMMANDS = {"SADD": "SCARD", "HSET": "HLEN", "ZADD": "ZCARD", "RPUSH": "LLEN"}
+
+
+@history(ELEMENT_WORDS, sample=lambda add: add == "ZADD")
+def a_large_key_arrives_whole_although_its_receiver_is_killed(cluster, _ttl, add):
+    """The key takes several parts. The kills fall at various steps of the transfer and the merge."""
+    (n1, _, n3), size = cluster.nodes, 150_000
+    cluster.partition(n3)
+    n1.pipeline((add, "k", *(word for x in range(first, first + 500)
+                             for word in ELEMENT_WORDS[add](x)))
+                for first in range(0, size, 500))
+    cluster.heal()
+    for pause in 0.2, 0.4, 0.6:
+        time.sleep(pause)
+        n3.kill()
+        n3.start(wait=False)
+        n3.wait_listening()
+        with contextlib.suppress(Refused):
+            assert n3.redis(SIZE_COMMANDS[add], "k") in (0, size)
+    wait_settled(cluster)
+    eventually_equal(lambda: n3.redis(SIZE_COMMANDS[add], "k"), size, "the size on n3")
+
+
 if __name__ == "__main__":
     main(jobs=3)

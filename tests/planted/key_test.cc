@@ -110,6 +110,13 @@ TEST_CASE("mutants: every broken rule of an engine that stores keys is caught") 
   }
 }
 
+TEST_CASE("mutants: a node that stores keys reports a value that outlives its delete") {
+  const ap::test::KeyLayout layout;
+  key_mutants::stale_write_kept = true;
+  CHECK(ap::test::import_follows_collected_delete() == "the node reports a revived value");
+  key_mutants::stale_write_kept = false;
+}
+
 TEST_CASE("mutants: every broken rule of the conversion to keys is caught") {
   using namespace key_mutants;  // NOLINT(google-build-using-namespace)
   const std::initializer_list<std::pair<bool*, std::string (*)()>> rows = {

@@ -8,6 +8,7 @@
 #include <vector>
 
 #include "ap/engine/open_store.h"
+#include "ap/legacy/row_replica.h"
 #include "core/storage/memory_base.h"
 #include "datatypes/data_expiry.h"
 #include "datatypes/element.h"
@@ -93,7 +94,7 @@ TEST_CASE("beginning: a node that starts on it knows when its keys end") {
   replica.recover({});
   const auto due = [&](std::int64_t ms) {
     return replica.stores_keys() ? replica.key_store().schedule().due(ms, 10)
-                                 : replica.moments().due(ms);
+                                 : legacy::rows_of(replica).moments().due(ms);
   };
   CHECK(due(4'999).empty());
   CHECK(due(7'000) == std::vector<std::string>{"a", "s"});

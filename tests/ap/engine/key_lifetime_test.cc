@@ -17,7 +17,7 @@
 namespace capstan::ap::test {
 namespace {
 
-constexpr int kLargeSet = 3 * Reclaimer::kRowsPerIteration;
+constexpr int kLargeSet = 3 * legacy::Reclaimer::kRowsPerIteration;
 
 struct OpenConnection final : ReplyGate {
   State admit_reply() override { return State::kOpen; }
@@ -103,7 +103,7 @@ TEST_CASE("ap keys: a write waits for the removal of a large key, in order with 
 
 TEST_CASE("ap keys: each iteration removes a bounded number of rows and tombstones" *
           doctest::test_suite("rows")) {
-  constexpr int kMembers = 12 * Reclaimer::kRowsPerIteration;
+  constexpr int kMembers = 12 * legacy::Reclaimer::kRowsPerIteration;
   EngineWorld world(2);
   fill_set(world, 0, "k", kMembers);
   world.run(20);
@@ -112,7 +112,7 @@ TEST_CASE("ap keys: each iteration removes a bounded number of rows and tombston
   for (int tick = 0; tick < 30; ++tick) {
     const std::uint64_t before = writes_of(world, 0);
     world.run(1);
-    CHECK(writes_of(world, 0) - before <= Reclaimer::kRowsPerIteration + 1);
+    CHECK(writes_of(world, 0) - before <= legacy::Reclaimer::kRowsPerIteration + 1);
   }
   std::uint64_t tombstones = world.status(0).tombstones;
   CHECK(tombstones >= kMembers);

@@ -80,6 +80,7 @@ inline std::string import_follows_collected_delete() {
     redis(world, 1, "del h");
     world.run(5 * kSecondTicks);
     REQUIRE(store.import(world, 1, slice_bytes) == Reason::kNone);
+    if (world.status(1).returned > 0) return "the node reports a revived value";
     std::string wrong = expect_everywhere(world, "hgetall h", "unseen late");
     if (!wrong.empty()) return wrong;
     const Reply log = world.get(2, ConflictsRequest{});

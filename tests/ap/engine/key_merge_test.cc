@@ -15,20 +15,20 @@ TEST_CASE_FIXTURE(KeyLayout, "ap key merges: a crash between two parts changes n
 
 TEST_CASE_FIXTURE(KeyLayout, "ap key merges: other keys are served between the parts of a key") {
   EngineWorld world(3);
-  world.cut({{0, 1}, {2}});
-  fill_set(world, 0, "s", 50'000);
+  use_small_slices(world);
   stage_parts(world, "set other 1");
-  REQUIRE(bucket_of("s") != bucket_of("other"));
+  REQUIRE(bucket_of("h") != bucket_of("other"));
   world.hold_checkpoints(2, false);
-  world.slow_jobs(2, true);
-  for (int tick = 0; tick < 10 && redis(world, 2, "get other") != "1"; ++tick) world.run(1);
-  const auto large = world.submit(2, redis_txn("scard s"));
+  while (world.store(2).disk->work()) continue;
+  world.hold_checkpoints(2, true);  // the last part cannot follow
+  world.run(kSecondTicks);
+  const auto large = world.submit(2, redis_txn("hlen h"));
   CHECK(redis(world, 2, "get other; incr new") == "1; 1");
   CHECK(!*large);
-  world.slow_jobs(2, false);
+  world.hold_checkpoints(2, false);
   world.run(kSecondTicks);
   REQUIRE(*large);
-  CHECK(reply_text(**large) == "50000");
+  CHECK(reply_text(**large) == "20");
 }
 
 TEST_CASE_FIXTURE(KeyLayout, "ap key merges: a reader of a stopped store finds no partial key") {

@@ -156,7 +156,8 @@ inline std::string backlog_shrinks_beside(int writes) {
     }
     world.run(1);
     if (world.status(0).keys >= before) return "expiry falls behind the writes";
-    if (world.status(0).keys + 2 * Reclaimer::kExpiriesMin < before) return "expiry is not paced";
+    if (world.status(0).keys + 2 * legacy::Reclaimer::kExpiriesMin < before)
+      return "expiry is not paced";
   }
   return "";
 }

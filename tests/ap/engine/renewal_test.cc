@@ -505,7 +505,7 @@ TEST_CASE("ap renewal: a crash at any point of the heal keeps the contents") {
 }
 
 TEST_CASE("ap renewal: a large key and large values come back whole") {
-  constexpr int kMembers = 5 * Reclaimer::kRowsPerIteration;
+  constexpr int kMembers = 5 * legacy::Reclaimer::kRowsPerIteration;
   const std::string value(1'000'000, 'v');
   EngineWorld world(3);
   fill_set(world, 0, "set", kMembers);

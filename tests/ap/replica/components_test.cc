@@ -62,12 +62,12 @@ struct Parts {
   Pusher pusher{options, journal, exposed, zones};
   LocalWriter writer{options, journal, peers, causal, cells, provisional, exposed, pusher};
   StaleWrites stale{journal, causal, cells, exposed, stability, writer};
-  ExpirySealer sealer{options, causal, cells, stability, writer};
+  std::unique_ptr<legacy::RowExpiry> expiry =
+      legacy::make_row_expiry({options, table, peers, causal, cells, keys, stability, writer});
   KeyEditor editor{options, journal, causal, cells, keys, writer};
   StaleKeys stale_keys{journal, cells, keys, exposed, stability, editor};
   KeyMerger merger{journal, causal, cells, keys, stability, writer, editor, stale_keys};
-  RemoteApplier applier{journal, causal, cells,  buffer, stability,
-                        writer,  stale,  sealer, keys,   merger};
+  RemoteApplier applier{journal, causal, cells, buffer, stability, writer, stale, keys, merger};
   SyncStage stage{options, table, journal, causal, cells, keys.partial_merges(), applier};
 };
 
@@ -207,8 +207,8 @@ TEST_CASE_FIXTURE(Parts, "ap LocalWriter, Rebuild, WalReplay: a salvaged write r
     each->put(Space::kMeta, kept_name(row_of(1, "n")), encode_cell(salvaged));
   }
   const auto start = [](Parts& p, const Recovered& recovered) {
-    Rebuild rebuild(p.table, p.journal, p.peers, p.causal, p.cells, p.stability, p.writer, p.sealer,
-                    p.keys, p.editor);
+    Rebuild rebuild(p.table, p.journal, p.peers, p.causal, p.cells, p.stability, p.writer, p.keys,
+                    p.editor);
     rebuild.load();
     WalReplay(p.table, p.peers, p.causal, p.provisional, p.exposed, rebuild, p.applier,
               p.cells.books().log(), p.keys, {})

@@ -21,7 +21,7 @@
 #include <utility>
 #include <vector>
 
-#include "ap/replica/expiry_mark.h"
+#include "ap/legacy/mark_rules.h"
 #include "ap/replica/moment.h"
 #include "ap/wire/packed.h"
 #include "core/util/hash.h"
@@ -29,6 +29,8 @@
 
 namespace capstan::ap::test {
 namespace {
+
+using namespace legacy;  // NOLINT(google-build-using-namespace)
 
 struct ExpiryModelRules {
   std::size_t replicas = 3;
