@@ -318,7 +318,7 @@ bool Engine::State::may_apply(const Request& request) {
          !(needs_peers(request.levels.write) && levels.write_refusal(request));
 }
 
-// At `local`, a renewed key stays expired until its contents are back (ap/replica/expiry_mark.h).
+// At `local`, a renewed key stays expired until its contents are back (ap/legacy/mark_rules.h).
 bool Engine::State::awaits_contents(const Request& request) const {
   if (!replica.row_expiry().pending().awaits_contents ||
       request.levels.read <= ConsistencyLevel::kLocal || mutants::contents_not_awaited) {

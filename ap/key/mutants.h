@@ -36,6 +36,7 @@ CAPSTAN_KEY_MUTANT(converted_edit_loses_origin);
 CAPSTAN_KEY_MUTANT(index_keeps_rows);
 CAPSTAN_KEY_MUTANT(pending_key_unpublished);
 CAPSTAN_KEY_MUTANT(publication_unanswered);
+CAPSTAN_KEY_MUTANT(unpublished_key_served);
 CAPSTAN_KEY_MUTANT(replaced_grant_lost);
 
 #undef CAPSTAN_KEY_MUTANT

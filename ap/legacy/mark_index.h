@@ -1,4 +1,4 @@
-// Tracks the cells with tentative expiries (ap/replica/expiry_mark.h) that need further work.
+// Tracks the cells with tentative expiries (ap/legacy/mark_rules.h) that need further work.
 //
 // Invariant: everything here follows from the stored cells, and is rebuilt from them at a start.
 // Memory: one name for each row or key that waits, and none for the other marked rows.

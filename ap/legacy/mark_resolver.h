@@ -1,4 +1,4 @@
-// Brings each tentative expiry (ap/replica/expiry_mark.h) to its end. It sends the contents that a
+// Brings each tentative expiry (ap/legacy/mark_rules.h) to its end. It sends the contents that a
 // renewal has kept, and turns stable marks into tombstones.
 //
 // Invariants: a mark becomes a tombstone only if it is stable, or if a client has deleted or

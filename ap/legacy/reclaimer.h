@@ -10,7 +10,7 @@
 //   any of them       when a client writes to the key
 //
 // Invariant: an expiry writes tombstones only if no renewal can be missing here, or if a client
-// replaces the key. Otherwise it is tentative (ap/replica/expiry_mark.h), from cluster version 4.
+// replaces the key. Otherwise it is tentative (ap/legacy/mark_rules.h), from cluster version 4.
 //
 // All state here is in memory. The expiry rows are enough to resume after a restart.
 #pragma once

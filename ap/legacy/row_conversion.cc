@@ -108,6 +108,9 @@ class RowConversion final : public Conversion, private KeyStore::Unconverted {
  private:
   void convert(ByteView key) override { move_rows(std::string(key), SIZE_MAX); }
   void merged(const StoredKey& key, const KeyArrival& arrival) override;
+  bool has_unpublished_keys() const override {
+    return (has_unpublished_ || !indexed_.empty()) && !key_mutants::unpublished_key_served;
+  }
 
   void index_by_key();
   // Returns the number of rows, which is `limit` unless the key is complete.
@@ -127,7 +130,8 @@ class RowConversion final : public Conversion, private KeyStore::Unconverted {
 
   VersionVector known_;  // at begin()
   std::string next_row_;
-  std::set<std::string> wanted_;  // large keys
+  std::set<std::string> wanted_;   // large keys
+  std::set<std::string> indexed_;  // the keys that a sync other than a full one can send
   std::uint64_t converted_rows_ = 0;
   bool has_unpublished_ = false;
 };
@@ -216,8 +220,9 @@ void RowConversion::begin() {
 
 void RowConversion::index_by_key() {
   if (key_mutants::index_keeps_rows) return;
-  cells_.rename_index([](const std::string& row) {
-    return is_about_users(row) ? std::nullopt : std::optional(key_for_row(row));
+  cells_.rename_index([this](const std::string& row) -> std::optional<std::string> {
+    if (is_about_users(row)) return std::nullopt;
+    return *indexed_.insert(key_for_row(row)).first;
   });
 }
 
@@ -234,7 +239,10 @@ std::size_t RowConversion::move_rows(const std::string& key, std::size_t limit) 
     // No cell will tell the status of these writes.
     for (const Sibling& one : cell.siblings.all()) cells_.books().merged(one.dot);
   }
-  if (loaded.rows.is_last) wanted_.erase(key);
+  if (loaded.rows.is_last) {
+    wanted_.erase(key);
+    indexed_.erase(key);
+  }
   return loaded.rows.is_last ? std::min(loaded.rows.rows.size(), limit - 1) : limit;
 }
 
@@ -245,12 +253,13 @@ void RowConversion::convert_some() {
       if (!is_about_users(name)) row = name;
       return !row;
     };
-    if (wanted_.empty()) table_.scan(Space::kCell, next_row_, {}, take);
-    if (wanted_.empty() && !row) {
+    const std::set<std::string>& urgent = wanted_.empty() ? indexed_ : wanted_;
+    if (urgent.empty()) table_.scan(Space::kCell, next_row_, {}, take);
+    if (urgent.empty() && !row) {
       store_state(table_, {false, known_});
       return keys_.set_unconverted(*this, false);
     }
-    const std::string key = row ? key_for_row(*row) : *wanted_.begin();
+    const std::string key = row ? key_for_row(*row) : *urgent.begin();
     if (row) next_row_ = *std::move(row);
     left -= std::min(left, move_rows(key, kRowsPerStep) + kRowsPerKey);
   }

@@ -10,7 +10,8 @@
 //
 // Replicas can convert a pending key differently. A replica therefore publishes such a key with a
 // write that makes its peers fetch it whole. Each peer then does the same, once. All end with the
-// join of their results.
+// join of their results. A sync must not carry a result without that write, so a replica converts
+// the keys of its change index first, and serves no sync while it owes such a write.
 //
 // Invariants: a key has either rows, or a head, or a head with KeyNotes::has_old_rows. While
 // is_running(), no member collects garbage and no digests are compared.

@@ -58,6 +58,7 @@ class KeyStore {
     // Stores the key if it still has rows.
     virtual void convert(ByteView key) = 0;
     virtual void merged(const StoredKey& key, const KeyArrival& arrival) = 0;
+    virtual bool has_unpublished_keys() const = 0;
 
    protected:
     ~Unconverted() = default;
@@ -77,6 +78,10 @@ class KeyStore {
   // Call this before a merge into a key, or before its first part.
   void note_merge(const StoredKey& key, const KeyArrival& arrival) {
     if (unconverted_ != nullptr && !key.is_empty()) unconverted_->merged(key, arrival);
+  }
+  // Whether a sync could send the result of a conversion that no write has published.
+  bool has_unpublished_keys() const {
+    return unconverted_ != nullptr && unconverted_->has_unpublished_keys();
   }
   // Whether a name in the change index or in a listing is a key. Users and roles are always rows.
   bool holds(ByteView name) const { return is_active() && !is_about_users(name); }

@@ -138,7 +138,7 @@ void Rebuild::restore_user_row(const std::string& name, const Cell& salvaged) {
   for (const Sibling& one : salvaged.siblings.all()) {
     const Cell now = cells_.load(name).value_or(Cell());
     if (one.value && is_missing(one.dot) && (!now.siblings.live() || *one.value > text_of(now))) {
-      writer_.assign(name, *one.value);
+      writer_.assign(name, std::optional(one.value));
     }
   }
 }

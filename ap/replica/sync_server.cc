@@ -71,8 +71,9 @@ bool SyncServer::receive(MemberId from, const SyncRequest& request) {
   session.credit = kCredit;
   session.timer.progressed(time_at(ticks_));
   if (!request.full) {
+    const bool begins = !stage_.is_publishing() && !keys_.has_unpublished_keys();
     serve(from, session);
-    return !stage_.is_publishing();
+    return begins;
   }
   if (!listing) listing = cells_.list_keys(KeyListing::Role::kServer, options_.list_keys_max);
   session.listing = std::move(listing);
@@ -226,7 +227,8 @@ void SyncServer::take_snapshot(Session& session) {
 // A session that waits sends no keep-alive, so its requester soon tries another peer.
 void SyncServer::serve(MemberId to, Session& session) {
   session.waits_for_publication =
-      !session.snapshot && stage_.is_publishing() && !mutants::serves_during_publication;
+      !session.snapshot && (keys_.has_unpublished_keys() ||
+                            (stage_.is_publishing() && !mutants::serves_during_publication));
   if (session.waits_for_publication) return;
   writer_.close_batch();
   if (!session.snapshot) take_snapshot(session);

@@ -2,9 +2,13 @@
 // returns what went wrong, or nothing.
 #pragma once
 
+#include <algorithm>
 #include <cstddef>
 #include <string>
+#include <variant>
 
+#include "ap/wire/packed.h"
+#include "crdt/key/key.h"
 #include "tests/ap/engine/renewal_scenarios.h"
 
 namespace capstan::ap::test {
@@ -115,6 +119,32 @@ inline std::string replicas_convert_differently() {
   world.heal();
   world.run(8 * kSecondTicks);
   return expect_everywhere(world, "hgetall h", redis(world, 0, "hgetall h"));
+}
+
+// Node 2 asks for a key with marks while the others still convert a large one. Their results for
+// that key could differ, so each must come with a write that publishes it.
+inline std::string sync_meets_conversion() {
+  RowWorld world;
+  world.run(kSecondTicks);
+  world.cut({{0, 1}, {2}});
+  fill_set(world, 0, "a", 30'000);
+  redis(world, 0, "hset z f 1; expire z 1");
+  world.run(4 * kSecondTicks);
+  world.upgrade(2);
+  std::string wrong = "no sync has sent the key";
+  bool has_failed = false;
+  world.on_send = [&](std::size_t /*from*/, const Message& message) {
+    if (!std::holds_alternative<SyncSlice>(message.body)) return;
+    const SyncSlice slice = unpack_slice(shared_bytes(pack(message.body))).value();
+    for (const CellState& item : slice.cells) {
+      if (item.key != "z" || has_failed) continue;
+      has_failed = std::ranges::none_of(item.state->head.writers(),
+                                        [](const auto& one) { return bool(one.converted); });
+      wrong = has_failed ? "a sync has sent an unpublished key" : "";
+    }
+  };
+  const std::string differs = expect_everywhere(world, "scard a; exists z", "30000; 0");
+  return differs.empty() ? wrong : differs;
 }
 
 }  // namespace capstan::ap::test
