@@ -190,12 +190,12 @@ std::pair<std::string, KeyState> salvaged_key(const std::string& row, const Cell
   return {std::move(name), std::move(state)};
 }
 
+// A replica that never had rows can hold the result of another one, so it answers publications too.
 void RowConversion::load() {
-  const std::optional<ConversionState> state = stored_state(table_);
-  if (!state) return;
-  known_ = state->known;
-  keys_.set_unconverted(*this, state->has_rows);
-  if (state->has_rows) index_by_key();
+  const ConversionState state = stored_state(table_).value_or(ConversionState());
+  known_ = state.known;
+  keys_.set_unconverted(*this, state.has_rows);
+  if (state.has_rows) index_by_key();
   table_.scan(kKeySpace, kUnpublishedPrefix, kUnpublishedEnd, [this](ByteView, ByteView) {
     has_unpublished_ = true;
     return false;

@@ -127,6 +127,7 @@ TEST_CASE("mutants: every broken rule of the conversion to keys is caught") {
       {&deferred_delete_unconverted, ap::test::deferred_delete_is_converted},
       {&converted_edit_loses_origin, ap::test::edit_meets_renewal_after_conversion},
       {&unpublished_key_served, ap::test::sync_meets_conversion},
+      {&publication_unanswered, ap::test::new_disk_meets_publication},
       {&replaced_grant_lost, ap::test::second_grant_is_converted},
       {&pending_key_unpublished, ap::test::replicas_convert_differently},
       {&publication_unanswered, ap::test::replicas_convert_differently}};

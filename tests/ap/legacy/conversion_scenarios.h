@@ -147,4 +147,17 @@ inline std::string sync_meets_conversion() {
   return differs.empty() ? wrong : differs;
 }
 
+// Node 1 gets a new disk, and takes the key from node 0. Only node 2 has marks and publishes it.
+inline std::string new_disk_meets_publication() {
+  RowWorld world;
+  miss_renewal(world);
+  world.upgrade();
+  world.crash(1);
+  world.wipe(1);
+  world.start(1);
+  world.run(3 * kSecondTicks);
+  const std::string differs = expect_everywhere(world, "hgetall s", "user ann");
+  return differs.empty() && own_writes(world, 1) == 0 ? "node 1 has not answered" : differs;
+}
+
 }  // namespace capstan::ap::test
