@@ -446,7 +446,7 @@ SIZE_COMMANDS = {"SADD": "SCARD", "HSET": "HLEN", "ZADD": "ZCARD", "RPUSH": "LLE
 
 @history(ELEMENT_WORDS, sample=lambda add: add == "ZADD")
 def a_large_key_arrives_whole_although_its_receiver_is_killed(cluster, _ttl, add):
-    """The key takes several parts. The kills fall at various steps of the transfer and the merge."""
+    """The key takes several parts. The kills fall in the transfer or in the merge."""
     (n1, _, n3), size = cluster.nodes, 150_000
     cluster.partition(n3)
     n1.pipeline((add, "k", *(word for x in range(first, first + 500)
