@@ -72,6 +72,7 @@ struct EngineConfig {
   std::uint64_t log_retention_bytes = std::uint64_t{2} << 30;
   std::size_t sync_list_keys = kSyncListKeys;            // AP: listed in one turn for a full join
   std::size_t sync_deleted_keys = kCollectedDeletesMax;  // AP: that a full sync lists
+  std::size_t change_index_bytes = kChangeIndexBytes;    // AP: more moves to the table
   ap::KeyObserver* key_observer = nullptr;               // AP: for tests
   bool stores_keys = true;                               // AP: see ap::ReplicaOptions
   std::size_t sync_slice_bytes = kSyncSliceBytes;        // AP: of keys and values, about

@@ -24,6 +24,7 @@ ReplicaOptions replica_options(const EngineConfig& config, PeerStreams& streams)
   out.incarnation = config.incarnation;
   out.list_keys_max = config.sync_list_keys;
   out.deleted_keys_max = config.sync_deleted_keys;
+  out.index_bytes_max = config.change_index_bytes;
   out.slice_bytes = config.sync_slice_bytes;
   out.table_bytes_max = config.checkpoint_table_bytes + config.checkpoint_table_bytes / 4;
   out.push_all_max = config.push_all_max;

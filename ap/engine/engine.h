@@ -59,8 +59,8 @@ class Engine final : public capstan::Engine {
   struct PeerProgress {
     std::string name;
     bool reachable = false;
-    bool synced = false;           // at least once with the current membership
-    VersionVector announced = {};  // in its last heartbeat
+    bool synced = false;                                // at least once with the current membership
+    VersionVector announced = {};                       // in its last heartbeat
     std::uint64_t conflicts = 0, conflicts_copied = 0;  // entry numbers in its conflict log
   };
   // Covers the peers that can have accepted writes.
@@ -156,6 +156,10 @@ class Engine final : public capstan::Engine {
   using OutlineVisitor = std::function<bool(ByteView name, std::string outline)>;
   void each_outline(const std::string& from, const std::vector<MemberId>& away,
                     const OutlineVisitor& visit) const;
+  // The writes of this replica that all of `members` have reported to have.
+  VersionVector held_by(const std::vector<MemberId>& members) const;
+  // The stored layout. The result is valid until the next request or message.
+  const Table& table() const;
   // Every cell of clients, from a name on.
   void each_cell(const std::string& from,
                  const std::function<bool(ByteView name, const Cell&)>& visit) const;

@@ -800,9 +800,7 @@ void Engine::each_cell(const std::string& from,
 void Engine::each_outline(const std::string& from, const std::vector<MemberId>& away,
                           const OutlineVisitor& visit) const {
   state_->jobs.finish();
-  const Replica& replica = state_->replica;
-  VersionVector everywhere = replica.vector();
-  for (const MemberId member : away) everywhere.meet(replica.held_by(member));
+  const VersionVector everywhere = held_by(away);
   each_cell(from, [&](ByteView name, const Cell& cell) {
     const bool lacking = cell.has_register() && !everywhere.covers(cell.tag.dot);
     return visit(

@@ -104,6 +104,17 @@ const Table& Engine::rows() const {
   return state_->rows.table();
 }
 
+const Table& Engine::table() const {
+  state_->jobs.finish();
+  return state_->table;
+}
+
+VersionVector Engine::held_by(const std::vector<MemberId>& members) const {
+  VersionVector held = state_->replica.vector();
+  for (const MemberId member : members) held.meet(state_->replica.held_by(member));
+  return held;
+}
+
 void Engine::annotate(Loss& loss) const { state_->names.annotate(loss); }
 
 void Engine::hurry_conflicts() { state_->replica.conflicts().hurry(); }

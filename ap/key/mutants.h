@@ -23,6 +23,14 @@ CAPSTAN_KEY_MUTANT(renewed_key_stays_due);
 CAPSTAN_KEY_MUTANT(extended_key_detached);
 CAPSTAN_KEY_MUTANT(hidden_register_hides_key);
 CAPSTAN_KEY_MUTANT(new_head_unannounced);
+CAPSTAN_KEY_MUTANT(stored_changes_unsent);
+CAPSTAN_KEY_MUTANT(stored_changes_trimmed_whole);
+CAPSTAN_KEY_MUTANT(collected_by_sender_unlisted);
+CAPSTAN_KEY_MUTANT(hidden_delete_unlisted);
+CAPSTAN_KEY_MUTANT(removed_member_collects);
+CAPSTAN_KEY_MUTANT(salvaged_persist_dropped);
+CAPSTAN_KEY_MUTANT(salvaged_deadline_ends_all);
+CAPSTAN_KEY_MUTANT(outline_keeps_root);
 // Parts of a large key (ap/replica/partial_merges.h)
 CAPSTAN_KEY_MUTANT(last_part_precedes_checkpoint);
 CAPSTAN_KEY_MUTANT(partial_merge_forgotten);

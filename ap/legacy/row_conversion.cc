@@ -231,6 +231,7 @@ std::size_t RowConversion::move_rows(const std::string& key, std::size_t limit) 
   CAPSTAN_ASSERT(edit.key().is_empty() || edit.key().notes().has_old_rows);
   const Loaded loaded = load_rows(table_, known_, edit.key(), limit);
   edit.commit();
+  if (KeyObserver* observer = editor_.observer()) observer->converted(key);
   if (keys_.is_trial()) return 0;
   if (loaded.is_pending && !key_mutants::pending_key_unpublished) publish_later(key);
   converted_rows_ += loaded.rows.rows.size();

@@ -140,6 +140,8 @@ class Books {
   void merged(const Dot& dot) { merged_.insert(dot); }
   // The tombstone of `key` is stable and leaves its cell.
   void collected(const std::string& key, const LwwTag& tag);
+  // A delete of the whole key has covered this tombstone, which then lost to a concurrent write.
+  void outlived(const Dot& tombstone) { old_deletes_.insert(tombstone); }
   // `latest` is among the hidden registers of a key that have left their cells.
   void hidden_collected(const std::string& name, const LwwTag& latest);
   // `key` has content again: forgets its collected delete and returns it. What comes may be a later

@@ -37,6 +37,7 @@ void CellStore::restore(const SavedState& state) {
     digest_.add(state.digests[i]);
   }
   books_.load();
+  index_.load();
   snapshots_.load();
   expiries_.load();
   row_expiry_->load();
@@ -49,7 +50,7 @@ void CellStore::restore(const SavedState& state) {
     tombstones_ += cell.live() ? 0 : 1;
     cell.each_dot([&](const Dot& dot) {
       if (is_beginning(dot) || (!gone && state.trimmed.covers(dot))) return;
-      index_.add(bucket_of(key), dot, key, gone);
+      index_.restore(bucket_of(key), dot, key, gone);
     });
     return true;
   });

@@ -34,7 +34,12 @@ class CellStore {
   enum class Cause : std::uint8_t { kWrite, kExpiry, kSnapshot };
 
   CellStore(Table& table, Journal& journal)
-      : table_(table), journal_(journal), books_(table), expiries_(table), snapshots_(table) {}
+      : table_(table),
+        journal_(journal),
+        index_(table),
+        books_(table),
+        expiries_(table),
+        snapshots_(table) {}
   void restore(const SavedState& state);
   void save(SavedState& state) const;
 
@@ -82,6 +87,9 @@ class CellStore {
   void index_key(Bucket bucket, const Dot& dot, ByteView key) {
     index_.add(bucket, dot, key, false);
   }
+  void restore_key_index(Bucket bucket, const Dot& dot, ByteView key) {
+    index_.restore(bucket, dot, key, false);
+  }
   void unindex_key(Bucket bucket, const Dot& dot) { index_.remove(bucket, dot); }
   void update_listings(Bucket bucket, const std::string& key, bool added, bool is_key = false);
   // For ap/replica/conversion.h. Erased rows keep their entries in the change index, and take no
@@ -92,6 +100,7 @@ class CellStore {
   void note_changed(ByteView key, ByteView element);
   void note_changed_head(const StoredKey& key, const DotSpans& was, const DotSpans& is);
 
+  void spill_index(std::size_t bytes_max) { index_.spill(bytes_max); }
   const ChangeIndex& index() const { return index_; }
   Hash128 digest() const { return digest_.sum(); }
   Hash128 digest(std::size_t bucket) const { return bucket_digests_[bucket].sum(); }

@@ -29,7 +29,7 @@ void note_loser(Books& books, const StoredKey& key, ByteView element, const KeyR
   if (loser.deletes && (meets_delete || key.head().visible().contains(write))) {
     books.merged(write);
   } else if (loser.deletes && is_cleared) {
-    books.collected(row_at(key.name(), element), loser.tag);  // it was waiting for that
+    if (!key_mutants::hidden_delete_unlisted) books.outlived(write);
   } else {
     is_cleared ? books.superseded(write) : books.expired(write);
   }
@@ -121,6 +121,7 @@ bool KeyLedger::replaced(const KeyPages::Replaced& old, const KeyCell& cell,
     return !is_slice && (saw == nullptr || saw->covers(write));
   };
   const KeyRegister& reg = old.cell.reg;
+  const bool enters_collected = !key_mutants::collected_by_sender_unlisted;
   bool is_revived = false;
   if (!reg.tag.dot && cell.reg.tag.dot) {
     const std::optional<LwwTag> collected = books_.revived(row_at(key_.name(), old.element));
@@ -131,8 +132,8 @@ bool KeyLedger::replaced(const KeyPages::Replaced& old, const KeyCell& cell,
       note_loser(books_, key_, old.element, reg);
     } else if (reg.deletes && !cell.reg.tag.dot) {
       books_.collected(row_at(key_.name(), old.element), reg.tag);
-    } else if (!is_slice) {
-      const bool is_hidden = reg.is_value() && !now_.contains(reg.tag.dot);
+    } else if (const bool is_hidden = reg.is_value() && !now_.contains(reg.tag.dot);
+               !is_slice || (is_hidden && !cell.reg.tag.dot && enters_collected)) {
       is_hidden ? note_hidden(reg.tag.dot) : books_.superseded(reg.tag.dot);
     }
   }
@@ -149,7 +150,11 @@ bool KeyLedger::replaced(const KeyPages::Replaced& old, const KeyCell& cell,
     const bool continues = is != nullptr && is->begun == was.begun;
     if (continues && is->last == was.last && is->removed == was.removed) continue;
     if (was.is_removed()) {
-      if (!continues && was_seen(was.dot())) books_.superseded(was.dot());
+      if (!continues && was_seen(was.dot())) {
+        books_.superseded(was.dot());
+      } else if (is == nullptr && enters_collected) {
+        books_.merged(was.dot());
+      }
     } else if (!now_.contains(was.dot())) {
       note_hidden(was.dot());
     } else if (!continues || is->removed >= was.last) {

@@ -4,8 +4,9 @@
 // for as long as its cell is stored. A command is one write, and has the best status of its cells.
 //
 // Invariant: the first replica that drops a register enters it. That replica replaces it with a
-// command, collects it, or merges it with a side that has not seen it. A sync from a replica that
-// has dropped it already tells no reason, and enters nothing.
+// command, or merges it with a side that has not seen it. A sync from a replica that has done so
+// tells no reason, and enters nothing. A crash can undo garbage collection, so every replica enters
+// the garbage that leaves its cells.
 #pragma once
 
 #include <functional>

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "ap/key/mutants.h"
 #include "ap/key/row_place.h"
 #include "ap/replica/key_ledger.h"
 #include "ap/replica/late_write.h"
@@ -51,7 +52,8 @@ void KeyRestorer::restore() {
   parts_.editor.finish();
 }
 
-// What a deadline of the salvaged key has ended goes too, unless a peer has renewed the key.
+// What a deadline of the salvaged key has ended goes too, unless a peer has renewed the key. A
+// salvaged key joins several versions, so only its TTLs tell which writes have ended with them.
 void KeyRestorer::repeat_deletes() {
   const KeyHead& head = salvaged_.head;
   VersionVector gone = head.cleared();
@@ -59,7 +61,12 @@ void KeyRestorer::repeat_deletes() {
   const auto is_known = [seen = head.seen()](const KeyTtl& ttl) { return seen.covers(ttl.dot); };
   if (std::ranges::all_of(now->head().ttls(), is_known)) {
     const bool has_ended = view_.visible() != head.visible() && view_.visible().empty();
-    gone.join(has_ended ? head.seen() : head.hidden_prefix());
+    gone.join(head.hidden_prefix());
+    if (has_ended && key_mutants::salvaged_deadline_ends_all) gone.join(head.seen());
+    for (const KeyTtl& ttl : head.ttls()) {
+      if (!has_ended) break;
+      for (const DotSpan& span : ttl.held) gone.raise(span.actor, span.last);
+    }
   }
   const DotSpans left = DotSpans(gone).without(DotSpans(now->head().cleared()));
   const bool removes = left.intersects(now->cells().summary().live);
@@ -176,7 +183,10 @@ void KeyRestorer::restore_ttl() {
   const KeyTtl* rival = now->head().deciding_ttl(string);
   const bool wins = rival == nullptr || salvaged_.head.seen().covers(rival->dot) ||
                     rival->deadline < ttl->deadline;
-  const bool renews = view.exists() && applies && wins && view.deadline() != ttl->deadline;
+  // A PERSIST returns even without a rival, because another replica may restore one later.
+  const bool is_there = (rival != nullptr || key_mutants::salvaged_persist_dropped) &&
+                        view.deadline() == ttl->deadline;
+  const bool renews = view.exists() && applies && wins && !is_there;
   now.reset();
   if (renews) parts_.editor.renew(key_, ttl->deadline, ttl->lease);
 }

@@ -56,7 +56,7 @@ void KeyStore::restore(const SavedState& state) {
     const StoredKey key(KeyRows(std::as_const(table_)), name, head_row);
     for (const KeyHead::Writer& one : key.head().writers()) {
       const Dot last{one.actor, one.last};
-      if (!state.trimmed.covers(last)) cells_.index_key(bucket_of(key.name()), last, key.name());
+      if (!state.trimmed.covers(last)) cells_.restore_key_index(bucket_of(name), last, name);
     }
     return true;
   });

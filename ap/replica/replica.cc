@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "ap/key/mutants.h"
 #include "ap/replica/log_record.h"
 #include "ap/replica/saved_state.h"
 #include "ap/replica/wal_replay.h"
@@ -13,13 +14,16 @@
 namespace capstan::ap {
 namespace {
 
-// A joiner can restart before it has the member list. Without peers, every write looks stable.
-bool awaits_member_list(const PeerTable& peers, MemberId self) {
+// A joiner can restart before it has the member list, and a removed member has dropped that list.
+// Without peers, every write looks stable.
+bool lacks_member_list(const PeerTable& peers, MemberId self) {
   if (!peers.all().empty() || peers.group().empty() || mutants::lone_joiner_collects) return false;
   Reader in(peers.group());
   const Group group = read_group(in);
   const GroupMember* own = group.find(self);
-  return own != nullptr && own->standing == Standing::kJoining;
+  return own != nullptr &&
+         (own->standing == Standing::kJoining ||
+          (own->standing == Standing::kRemoved && !key_mutants::removed_member_collects));
 }
 
 }  // namespace
@@ -81,18 +85,18 @@ void Replica::tick() {
   if (!has_partial_merge()) rebuild_.tick();
   if (cluster_version() >= ClusterVersion::k4 && !client_.paused()) conflicts_.tick();
   const bool collects = ticks_ % kCollectTicks == 0 || cells_.tombstones() > kTombstoneBacklog;
-  if (collects && !server_.serves_full_sync() && !awaits_member_list(peers_, options_.member)) {
+  if (collects && !server_.serves_full_sync() && !lacks_member_list(peers_, options_.member)) {
     stability_.collect(withholds_writes() || !excluded_.empty());
   }
+  if (stores_keys() && !keys_.has_rows()) cells_.spill_index(options_.index_bytes_max);
   if (ticks_ % kListRetiredTicks == 0) stability_.list_retired();
 }
 
 // A sync that is being published can still restore an expired write, or bring what a delete covers.
 bool Replica::collect_keys(bool may_write, bool is_first) {
   if (keys_.totals().with_garbage == 0) return false;
-  const bool must_stay = server_.serves_full_sync() ||
-                         awaits_member_list(peers_, options_.member) || withholds_writes() ||
-                         !excluded_.empty();
+  const bool must_stay = server_.serves_full_sync() || lacks_member_list(peers_, options_.member) ||
+                         withholds_writes() || !excluded_.empty();
   return sweeper_.collect({must_stay ? VersionVector() : stability_.collectable(),
                            !has_staged_sync(), may_write && !is_publishing(), is_first});
 }

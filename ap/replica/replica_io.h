@@ -55,6 +55,7 @@ struct ReplicaOptions {
   std::size_t list_keys_max = kSyncListKeys;            // of a full join's list read in one turn
   std::size_t push_all_max = kDirectPushMembersMax;     // members; of more, some pass deltas on
   std::size_t deleted_keys_max = kCollectedDeletesMax;  // that a full sync lists
+  std::size_t index_bytes_max = kChangeIndexBytes;      // see ChangeIndex::spill()
   std::uint64_t seed = 0;
   // From cluster version 5, the data of clients is stored as keys (ap/replica/key_store.h), and not
   // as rows. Every node sets it. Tests of the rules for rows do not.

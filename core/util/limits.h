@@ -72,6 +72,7 @@ inline constexpr std::size_t kBackupPieceBytes = 32 * 1024;  // etcd's, about
 inline constexpr std::size_t kSnapshotChunkBytes = 256 * 1024;
 inline constexpr std::size_t kSyncSliceBytes = 1024 * 1024;
 inline constexpr std::size_t kCollectedDeletesMax = 65'536;  // whose keys an AP replica remembers
+inline constexpr std::size_t kChangeIndexBytes = 4 * 1024 * 1024;  // in memory, per AP store
 inline constexpr std::size_t kSyncListKeys = 16 * 1024;            // of a full join, in one turn
 inline constexpr std::size_t kInflightMessagesMax = 512;           // per follower
 inline constexpr std::size_t kInflightBytesMax = 4 * 1024 * 1024;  // per follower
@@ -79,10 +80,10 @@ inline constexpr std::size_t kUncommittedBytesMax = 64 * 1024 * 1024;
 inline constexpr std::size_t kApplyBytesMax = 2 * 1024 * 1024;       // in one turn
 inline constexpr std::size_t kUnappliedBytesMax = 64 * 1024 * 1024;  // and acknowledged
 inline constexpr std::size_t kKeyspacesMax = 64;                     // beside the cluster's own
-inline constexpr std::size_t kCertificatesMax = 256;  // kept of a keyspace's changes of mode
-inline constexpr std::size_t kKeyspacePrefixMax = 1024;              // bytes
-inline constexpr std::size_t kMembersMax = 32;                       // CP
-inline constexpr std::size_t kPeerAddressMax = 300;                  // bytes of host:port
+inline constexpr std::size_t kCertificatesMax = 256;     // kept of a keyspace's changes of mode
+inline constexpr std::size_t kKeyspacePrefixMax = 1024;  // bytes
+inline constexpr std::size_t kMembersMax = 32;           // CP
+inline constexpr std::size_t kPeerAddressMax = 300;      // bytes of host:port
 
 // A long range: keys looked at and about how many bytes of keys and values read in one turn
 inline constexpr std::size_t kRangeSliceKeys = 1024;

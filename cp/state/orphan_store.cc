@@ -1,7 +1,7 @@
 // The layout of orphans in Space::kMeta (notation: core/util/coding.h). keyspace_parts.cc declares
 // an orphan.
 //
-//   "cp/outline/", be64 epoch, name   Version summary
+//   "cp/outline/", be64 epoch, name   Version summary of a row, or ap/engine/key_outlines.cc
 //   "cp/orphan/", be64 epoch, u8 needs manual merge, be64 number
 //                                     u8 row existed, orphan
 //   "cp/reported/", be64 member       Cluster version 3: the version vector of the first default

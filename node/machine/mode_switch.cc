@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "ap/engine/key_outlines.h"
 #include "ap/engine/left_out_expiry.h"
 #include "ap/engine/removal_markers.h"
 #include "ap/gossip/members.h"
@@ -222,6 +223,7 @@ struct ModeSwitch::Batch {
   std::size_t seen = 0, bytes = 0;
   std::string_view in_the_way = {};
   std::optional<std::string> next = {};  // the first row that did not fit
+  std::set<std::string> outlined = {};
 
   static std::size_t size(const ap::Engine::Row& row) {
     return row.name.size() + row.value.size() + 8;
@@ -267,6 +269,11 @@ struct ModeSwitch::Batch {
     bytes += name.size() + outline.size();
     step.counters.emplace_back(name, std::move(outline));
   }
+  void add_key_outlines(ByteView row, const VersionVector& held) {
+    for (auto& [name, outline] : ap::key_outlines(source.table(), row, held)) {
+      if (outlined.insert(name).second) add_outline(name, std::move(outline));
+    }
+  }
 };
 
 // Brings the log up to what this node holds, some rows at a time; if a batch is refused, from the
@@ -276,7 +283,10 @@ bool ModeSwitch::carry(const KeyspaceRule& rule) {
   if (rule.fenced && !has_current_report(rule)) return false;
   const bool clock_set = std::exchange(clock_ahead_, rule.clock_ahead) != rule.clock_ahead;
   if (steps_.take_refused() || clock_set) carried_ = {};
-  if (!std::exchange(carried_.begun, true)) engine_->note_changes(true);
+  if (!std::exchange(carried_.begun, true)) {
+    engine_->note_changes(true);
+    carried_.outlines_keys = ap::can_outline_keys(engine_->table());
+  }
   Batch batch{
       .step = {.kind = KeyspaceStep::Kind::kCarry, .prefix = rule.prefix, .about = rule.asked()},
       .rule = rule,
@@ -339,6 +349,14 @@ void ModeSwitch::scan(Batch& batch, const KeyspaceRule& rule) {
       if (!engine_->find_row(name, [](const ap::Engine::Row&) {})) batch.remove(name);
       return true;
     });
+  } else if (carried_.stage == kOutlines && !rule.without.empty() && carried_.outlines_keys) {
+    if (from.empty()) batch.add_outline(ap::key_outlines_marker(), ap::KeyOutline().encode());
+    const VersionVector held = engine_->held_by(rule.without);
+    engine_->each_cell(from, [&](ByteView name, const ap::Cell& /*cell*/) {
+      if (!batch.has_room_for(name)) return false;
+      batch.add_key_outlines(name, held);
+      return true;
+    });
   } else if (carried_.stage == kOutlines && !rule.without.empty()) {
     following = kExpiries;
     engine_->each_outline(from, rule.without, [&](ByteView name, std::string outline) {
@@ -370,7 +388,9 @@ void ModeSwitch::add_changes(Batch& batch, const KeyspaceRule& rule) {
     });
     if (full || batch.bytes > kBatchBytes || !batch.in_the_way.empty()) return;
     if (!is_here && there) batch.remove(name);
-    if (!rule.without.empty() && ap::is_key_expiry(name)) {
+    if (!rule.without.empty() && carried_.outlines_keys) {
+      batch.add_key_outlines(name, {});  // an earlier outline must not remain
+    } else if (!rule.without.empty() && ap::is_key_expiry(name)) {
       batch.add_outline(name, engine_->rows().get(Space::kCell, name).value_or(""));
     } else if (!rule.without.empty()) {
       engine_->each_outline(name, rule.without, [&](ByteView at, std::string outline) {

@@ -1,7 +1,9 @@
 // One node's part in a change of a keyspace's mode, in both directions. The log decides, and holds
-// what has been said (cp/state/keyspaces.h); this does what has to be done for it, and says so there.
+// what has been said (cp/state/keyspaces.h); this does what has to be done for it, and says so
+// there.
 //
-//   CP ─► AP   make a copy of what the log holds (node/machine/take_over.h), and report how near that is;
+//   CP ─► AP   make a copy of what the log holds (node/machine/take_over.h), and report how near
+//   that is;
 //              once all founders are, or the others say nothing more, the leader lets the keyspace
 //              leave
 //              report the copy, whole; once all founders have, the leader lets the log forget it
@@ -11,7 +13,8 @@
 //              are equal; the leader carries what the log has otherwise, and then the keyspace
 //
 // Part of an AP group ─► CP, where a keyspace is created within one: as AP ─► CP, but for the
-//              reports (node/machine/part_copy.h); the leader then deletes in the group what has left it
+//              reports (node/machine/part_copy.h); the leader then deletes in the group what has
+//              left it
 //
 // What is refused or lost is said again, as things are then. tests/model has the protocol and its
 // reasons.
@@ -86,6 +89,7 @@ class ModeSwitch {
   // which they can tell later what they alone had (node/machine/orphans.h).
   struct Carried {
     bool begun = false;
+    bool outlines_keys = false;  // and not rows (ap/engine/key_outlines.h)
     enum class Stage : std::uint8_t { kRows, kGaps, kOutlines, kExpiries, kChanges };
     Stage stage = Stage::kRows;
     std::string next = {};  // of the rows to look at

@@ -8,11 +8,8 @@
 
 #include "ap/engine/left_out.h"
 #include "ap/engine/left_out_expiry.h"
-#include "ap/engine/removal_markers.h"
 #include "ap/replica/moment.h"
 #include "ap/wire/packed.h"
-#include "core/util/limits.h"
-#include "datatypes/data_removals.h"
 #include "datatypes/element.h"
 #include "datatypes/expiry.h"
 #include "node/machine/mutants.h"
@@ -38,18 +35,12 @@ std::vector<std::string> inner_prefixes_at_switch(const cp::Keyspaces& log,
 
 }  // namespace
 
-// One step of the report.
+// One step of the report, if the log has the outlines of rows.
 class OrphanReport::Batch {
  public:
   Batch(const cp::Keyspaces& log, const KeyspaceRule& rule,
-        const ap::LeftOutExpiry::Replicas& replicas, KeyspaceStep& step, ClusterVersion version)
-      : log_(log), rule_(rule), replicas_(replicas), step_(step), version_(version) {}
-
-  // `row_bytes`: the size of the next row, which is about what its orphan would add.
-  bool has_room(std::size_t row_bytes) {
-    constexpr std::size_t kRowsMax = 5000;
-    return ++rows_ <= kRowsMax && (bytes_ == 0 || bytes_ + row_bytes <= kEntryBytesMax);
-  }
+        const ap::LeftOutExpiry::Replicas& replicas, OrphanStep& step)
+      : log_(log), rule_(rule), replicas_(replicas), step_(step) {}
 
   void add_row(const std::string& name, const ap::Cell& cell) {
     const std::string key = key_of_row(name);
@@ -103,16 +94,8 @@ class OrphanReport::Batch {
            !mutants::orphan_delete_dropped;
   }
 
-  bool had_removal_marker(const std::string& name) const {
-    const std::optional<data::Markers> markers = data::markers_of(name);
-    return markers && log_.outline(rule_, markers->removal);
-  }
-
   bool loses_to_removal(const std::string& name, const ap::Cell& cell) const {
-    if (!cell.live() || mutants::orphan_beats_removal) return false;
-    const auto outline = [this](ByteView marker) { return log_.outline(rule_, marker); };
-    return ap::is_defeated(replicas_.rows, name) ||
-           ap::is_defeated_by_outline(name, replicas_.seen, outline);
+    return cell.live() && step_.loses_to_removal(name, replicas_.rows, replicas_.seen);
   }
 
   // Reports a row that has expired for the other members although this one has renewed its key.
@@ -129,11 +112,11 @@ class OrphanReport::Batch {
                             theirs.version == 0 && (outline ? theirs.live() : cell.has_register());
     if ((outline && theirs.tag != cell.tag) || (!expired_before && !gone_after)) return false;
     if (loses_to_removal(name, cell)) return false;
-    add({.member = step_.copy.member, .name = name, .value = ap::text_of(cell)});
-    if (gone_after) step_.gone.push_back(name);
+    step_.add({.member = {}, .name = name, .value = ap::text_of(cell)});
+    if (gone_after) step_.needs_operator(name);
     ap::Cell reported = ap::decode_cell(ap::outline_of(cell));
     reported.version = ap::kOutlineRenewed;
-    add_outline(name, ap::encode_cell(reported));
+    step_.add_outline(name, ap::encode_cell(reported));
     return true;
   }
 
@@ -147,55 +130,34 @@ class OrphanReport::Batch {
         !is_there && beyond.was_there.value_or(log_.may_have_had(rule_, name));
     const bool may_exist = is_there || (outline && is_live_orphan(ap::decode_cell(*outline)));
     // The other members had this row too, but the switch may have omitted it as defeated.
-    if (beyond.orphans.empty() && !is_there && cell.live() && had_removal_marker(name)) {
+    if (beyond.orphans.empty() && !is_there && cell.live() && step_.had_removal_marker(name)) {
       beyond.orphans.push_back({.member = {}, .value = ap::text_of(cell)});
     }
     for (Orphan& orphan : beyond.orphans) {
       if (!orphan.value && !orphan.is_increment() && !may_exist) continue;  // a delete of nothing
-      orphan.member = step_.copy.member;
       orphan.name = name;
-      add(std::move(orphan));
+      step_.add(std::move(orphan));
     }
-    if (beyond.outdone || deleted_since || loses_to_removal(name, cell)) step_.gone.push_back(name);
-    add_outline(name, std::move(beyond.outline));
+    if (beyond.outdone || deleted_since || loses_to_removal(name, cell)) step_.needs_operator(name);
+    step_.add_outline(name, std::move(beyond.outline));
   }
 
   void add_expiry(const std::string& key) {
     const ap::LeftOutExpiry& expiry = expiry_of(key);
     if (!expiry.is_news() || expiry.is_hidden() || mutants::orphan_ttl_dropped) return;
     const std::string name = expiry_name(key);
-    if (!expiry.outline().empty()) add_outline(name, expiry.outline());
-    const std::optional<std::string> stored = log_.row(name);
-    const std::int64_t logged = stored ? std::stoll(*stored) + rule_.clock_ahead : kNever;
+    if (!expiry.outline().empty()) step_.add_outline(name, expiry.outline());
     const bool overrides = expiry.has_orphaned_deadline() && !mutants::orphan_persist_dropped;
-    if (expiry.deadline() == logged && !overrides) return;
-    const bool changed = log_.changed_since_switch(rule_, key);
+    if (expiry.deadline() == step_.logged_deadline(key) && !overrides) return;
     // A client has given the key its present TTL, and the excluded member has not touched the TTL.
-    if (changed && expiry.outline().empty()) return;
-    Orphan orphan = cp::OrphanExpiry::orphan_of(
-        step_.copy.member, key, expiry.deadline(), stored || expiry.others_had_deadline(),
-        version_ >= ClusterVersion::k3 && !mutants::orphan_ttl_unlisted);
-    if (changed) step_.gone.push_back(orphan.name);
-    add(std::move(orphan));
-  }
-
-  void add(Orphan orphan) {
-    bytes_ += orphan.name.size() + orphan.value.value_or("").size() +
-              orphan.added_decimal.value_or("").size();
-    step_.orphans.push_back(std::move(orphan));
-  }
-
-  void add_outline(const std::string& name, std::string outline) {
-    bytes_ += name.size() + outline.size();
-    step_.counters.emplace_back(name, std::move(outline));
+    if (log_.changed_since_switch(rule_, key) && expiry.outline().empty()) return;
+    step_.add_deadline(key, expiry.deadline(), expiry.others_had_deadline());
   }
 
   const cp::Keyspaces& log_;
   const KeyspaceRule& rule_;
   const ap::LeftOutExpiry::Replicas replicas_;
-  KeyspaceStep& step_;
-  ClusterVersion version_;
-  std::size_t rows_ = 0, bytes_ = 0;
+  OrphanStep& step_;
   std::string expiry_key_, restarted_key_;
   std::optional<ap::LeftOutExpiry> expiry_;  // of expiry_key_
 };
@@ -236,7 +198,10 @@ KeyspaceStep OrphanReport::empty(const cp::Keyspaces& log, const KeyspaceRule& r
 }
 
 KeyspaceStep OrphanReport::next(const cp::Keyspaces& log, const KeyspaceRule& rule,
-                                const Table& rows, const VersionVector& seen, NodeId disk) {
+                                const Store& store) {
+  const Table& rows = store.rows;
+  const VersionVector& seen = store.seen;
+  const NodeId disk = store.disk;
   KeyspaceStep step = empty(log, rule);
   // Only the founding store outlives its switch (node/machine/misrouted_writes.h).
   const bool outlives = rule.prefix.empty() && rule.proof.from == Epoch{1};
@@ -249,23 +214,33 @@ KeyspaceStep OrphanReport::next(const cp::Keyspaces& log, const KeyspaceRule& ru
   }
   step.copy.vector = vector_;
   const VersionVector cut = cutover_vector(rule);
-  Batch batch(log, rule, {rows, seen, cut, now_ms_}, step, version_);
+  OrphanStep out(log, rule, step, version_);
   // Such a slot can still grow, and is listed as a misrouted write with its whole sum.
-  const auto is_misrouted = [&](const CounterSlot& slot) {
-    return outlives && slot.actor.node != disk && !cut.of(slot.actor) && slot.value() != 0 &&
+  const auto is_misrouted = [&](const Actor& actor, const Amount& sum) {
+    return outlives && actor.node != disk && !cut.of(actor) && sum != 0 &&
            !mutants::foreign_increment_reported;
   };
-  // The store has deleted these rows itself, or was about to. Their keys live on elsewhere.
-  const std::vector<std::string> inner = inner_prefixes_at_switch(log, rule);
+  // The store has deleted these keys itself, or was about to. They live on elsewhere.
+  const auto has_moved = [inner = inner_prefixes_at_switch(log, rule)](ByteView key) {
+    const auto owns = [&](const std::string& prefix) { return key.starts_with(prefix); };
+    return std::ranges::any_of(inner, owns) && !mutants::eviction_reported;
+  };
+  if (log.outline(rule, ap::key_outlines_marker())) {
+    const ap::ExcludedKey::Context merge{
+        seen, cut, now_ms_, [&](ByteView name) { return log.outline(rule, name); },
+        [&](const KeySlot& slot) {
+          return is_misrouted(slot.actor, slot.total_at(slot.last) - slot.total_at(slot.removed));
+        }};
+    step.last = keys_.fill({log, rule, store.table, rows, merge, has_moved}, out);
+    return step;
+  }
+  Batch batch(log, rule, {rows, seen, cut, now_ms_}, out);
   const auto is_evicted = [&](ByteView name, ByteView bytes) {
-    const auto owns = [&](const std::string& prefix) {
-      return key_of_row(name).starts_with(prefix);
-    };
-    return std::ranges::any_of(inner, owns) && !mutants::eviction_reported &&
+    return has_moved(key_of_row(name)) &&
            (ap::is_tombstone(bytes) || !ap::is_beyond(ap::decode_cell(bytes), cut));
   };
   const auto visit = [&](ByteView name, ByteView bytes) {
-    if (!batch.has_room(2 * name.size() + bytes.size())) {
+    if (!out.has_room(2 * name.size() + bytes.size())) {
       next_ = name;
       step.last = false;
     } else if (is_evicted(name, bytes)) {
@@ -274,7 +249,8 @@ KeyspaceStep OrphanReport::next(const cp::Keyspaces& log, const KeyspaceRule& ru
       batch.add_expiry_row(std::string(name), ap::decode_cell(bytes));
     } else if (!is_expiry(name)) {
       ap::Cell cell = ap::decode_cell(bytes);
-      cell.counter.drop(is_misrouted);
+      cell.counter.drop(
+          [&](const CounterSlot& slot) { return is_misrouted(slot.actor, slot.value()); });
       if (!cell.empty()) batch.add_row(std::string(name), cell);
     }
     return step.last;

@@ -1,8 +1,8 @@
 // Compares an excluded member's replica with the outlines in the log, and builds its report.
 //
-// The first pass visits the rows of clients, and the second one the expiry rows. The TTL of a key
-// therefore always follows its rows, as cp/state/orphan_expiry.h requires. Rows that have expired
-// when the report starts are reported as deletions, or not at all.
+// node/machine/key_orphans.h does so for the outlines of keys. A leader that stores rows writes the
+// outlines of rows instead. The first pass then visits the rows of clients, and the second one the
+// expiry rows. What has expired when the report starts is reported as a deletion, or not at all.
 //
 // The log must apply each step before next() is called again. If a step is lost, start a new
 // report: the outlines then leave out what has been reported.
@@ -19,6 +19,7 @@
 #include "core/util/time.h"
 #include "cp/state/keyspaces.h"
 #include "crdt/version_vector.h"
+#include "node/machine/key_orphans.h"
 
 namespace capstan::node {
 
@@ -32,13 +33,20 @@ VersionVector reported_vector(const cp::Keyspaces& log);
 
 class OrphanReport {
  public:
+  // The replica of the excluded member.
+  struct Store {
+    const Table& table;
+    const Table& rows;  // through ap/replica/row_view.h
+    const VersionVector& seen;
+    NodeId disk;
+  };
+
   OrphanReport(MemberId self, Micros wall, ClusterVersion version)
       : self_(self), now_ms_(wall / kMillisecond), version_(version) {}
 
-  // Visits a bounded number of rows. `seen` is the replica's version vector. A step that is not
-  // the last and has no outlines need not be logged.
-  KeyspaceStep next(const cp::Keyspaces& log, const KeyspaceRule& rule, const Table& rows,
-                    const VersionVector& seen, NodeId disk);
+  // Visits a bounded number of rows. A step that is not the last and has no outlines need not be
+  // logged.
+  KeyspaceStep next(const cp::Keyspaces& log, const KeyspaceRule& rule, const Store& store);
   // The only step of a member that has no replica.
   KeyspaceStep empty(const cp::Keyspaces& log, const KeyspaceRule& rule) const;
 
@@ -48,6 +56,7 @@ class OrphanReport {
   MemberId self_;
   std::int64_t now_ms_;
   ClusterVersion version_;
+  KeyOrphans keys_;
   bool second_pass_ = false;
   std::string next_;    // row
   std::string vector_;  // of the replica when the report began

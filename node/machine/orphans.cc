@@ -12,8 +12,9 @@ bool Orphans::tell(const KeyspaceRule& rule, const ap::Engine* copy, Micros wall
   if (steps_.waits()) return false;
   if (steps_.take_refused() || !report_) report_.emplace(self_, wall, version);
   const cp::Keyspaces& keyspaces = log_.keyspaces();
-  KeyspaceStep step = copy != nullptr ? report_->next(keyspaces, rule, copy->rows(), copy->vector(),
-                                                      copy->fingerprint().actor.node)
+  KeyspaceStep step = copy != nullptr ? report_->next(keyspaces, rule,
+                                                      {copy->table(), copy->rows(), copy->vector(),
+                                                       copy->fingerprint().actor.node})
                                       : report_->empty(keyspaces, rule);
   if (!step.last) {
     if (step.counters.empty()) return true;

@@ -220,8 +220,8 @@ Status OfflineBackup::add_orphans(cp::StateMachine& machine, const KeyspaceRule&
                       identity_.cluster_version);
   ap::RowView rows(table);
   for (bool last = false; !last;) {
-    const KeyspaceStep step = report.next(machine.keyspaces(), rule, rows.table(), replica.vector(),
-                                          replica.actor().node);
+    const KeyspaceStep step = report.next(
+        machine.keyspaces(), rule, {table, rows.table(), replica.vector(), replica.actor().node});
     last = step.last;
     if (const auto no = machine.apply(cp::encode_command({}, "", step), term).refusal) {
       return fail(ErrorCode::kMismatch,

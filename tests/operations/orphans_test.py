@@ -23,7 +23,8 @@ def ttl_of(node, key):
 
 
 def contents(node, key):
-    read = {"none": "GET @", "string": "GET @", "set": "SMEMBERS @", "hash": "HGETALL @"}
+    read = {"none": "GET @", "string": "GET @", "set": "SMEMBERS @", "hash": "HGETALL @",
+            "list": "LRANGE @ 0 -1"}
     value, = run(node, read[node.redis("TYPE", key)].replace("@", key))
     return " ".join(sorted(value)) if isinstance(value, list) else value
 
@@ -57,6 +58,7 @@ TTL_CONFLICTS = [
     ("SET @ x EX 9000", "PERSIST @", "EXPIRE @ 5000", "x", -1),
     ("SET @ x EX 9000", "SET @ v KEEPTTL", "EXPIRE @ 5000", "v", 9000),
     ("SET @ x", "EXPIRE @ 5000", "SET @ w", "w", -1),
+    ("RPUSH @ x; EXPIRE @ 7000", "RPUSH @ y", "LPOP @", "y", 7000),
     ("SET @ x", "PEXPIRE @ 300", "SET @ w", "w", -1),
     ("SET @ x", "SET @ v", "EXPIRE @ 5000", "v", -1),
     ("", "INCRBY @ 3; EXPIRE @ 5000", "", "3", 5000),

@@ -9,7 +9,9 @@
 
 #include "ap/key/mutants.h"
 #include "crdt/key/mutants.h"
+#include "tests/ap/engine/excluded_key_scenarios.h"
 #include "tests/ap/engine/key_merge_scenarios.h"
+#include "tests/ap/engine/key_recovery_scenarios.h"
 #include "tests/ap/engine/key_scenarios.h"
 #include "tests/ap/engine/late_write_scenarios.h"
 #include "tests/ap/key/paged_replicas.h"
@@ -91,6 +93,15 @@ TEST_CASE("mutants: every broken rule of an engine that stores keys is caught") 
       {&senders_totals_dropped, ap::test::renewal_follows_expiry_in_batch},
       {&empty_key_split, ap::test::split_command_empties_key},
       {&renewed_key_stays_due, ap::test::expiry_follows_renewed_keys},
+      {&stored_changes_unsent, [] { return ap::test::absent_member_reads_stored_changes(true); }},
+      {&stored_changes_trimmed_whole,
+       [] { return ap::test::absent_member_reads_stored_changes(false); }},
+      {&collected_by_sender_unlisted, ap::test::ledger_keeps_dropped_writes},
+      {&hidden_delete_unlisted, ap::test::ledger_keeps_dropped_writes},
+      {&removed_member_collects, ap::test::removed_member_keeps_tombstone},
+      {&salvaged_persist_dropped, ap::test::salvaged_persist_meets_salvaged_ttl},
+      {&salvaged_deadline_ends_all, ap::test::salvaged_ttl_meets_later_field},
+      {&outline_keeps_root, ap::test::repeated_report_finds_nothing},
       {&extended_key_detached, ap::test::keep_alive_follows_extended_key},
       {&hidden_register_hides_key, ap::test::import_follows_collected_delete},
       {&new_head_unannounced, ap::test::heal_is_announced},

@@ -222,6 +222,24 @@ void ApOracle::settle(const std::vector<std::unique_ptr<Asked>>& all,
   }
 }
 
+static std::string unaccounted_writes(const node::Cut& cut, const auto& ask) {
+  std::string text;
+  for (FatesRequest question : node::questions_of(cut)) {
+    for (const WriteRange& range : std::exchange(question.writes, {})) {
+      for (Sequence after = range.after; after < range.upto; after = next(after)) {
+        question.writes = {{range.actor, after, next(after)}};
+        node::HealReport one;
+        if (!node::add_answers(question, ask(question), one) || !one.count(WriteFate::kNowhere)) {
+          continue;
+        }
+        text += " " + std::to_string(range.actor.node.value % 10'000) + ":" +
+                std::to_string(range.actor.incarnation) + ":" + std::to_string(after.value + 1);
+      }
+    }
+  }
+  return text;
+}
+
 void ApOracle::check_episodes(const std::vector<std::unique_ptr<Asked>>& all,
                               const std::map<std::string, EpisodesResult>& episodes,
                               const AskAll& ask) {
@@ -238,7 +256,8 @@ void ApOracle::check_episodes(const std::vector<std::unique_ptr<Asked>>& all,
     const node::HealReport report = report_on(cut);
     counters_.add("writes in episodes", cut.count());
     if (report.count(WriteFate::kNowhere) > 0) {
-      return world_.fail("accounting", "in none of the lists:\n" + node::text_of(report));
+      return world_.fail("accounting", "in none of the lists:" + unaccounted_writes(cut, ask) +
+                                           "\n" + node::text_of(report));
     }
   }
   const auto covered = [&](const Dot& dot) {

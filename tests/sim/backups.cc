@@ -15,14 +15,14 @@ namespace capstan::sim {
 namespace {
 
 // The strings without a TTL in all keyspaces except the default CP one.
-std::map<std::string, std::string> lasting_strings(const node::Machine& machine) {
-  std::map<std::string, std::string> values;
+Backups::Strings lasting_strings(const node::Machine& machine) {
+  Backups::Strings values;
   if (!machine.knows_keyspaces()) return values;
   std::vector<std::string> expiring;
   for (const KeyspaceRule& rule : machine.rules().all()) {
-    const auto add = [&](const std::string& name, const std::string& value) {
+    const auto add = [&](const std::string& name, const std::string& value, Dot write = {}) {
       if (is_expiry(name)) expiring.push_back(key_of_row(name));
-      if (!is_element(name) && &machine.rules().of(name) == &rule) values[name] = value;
+      if (!is_element(name) && &machine.rules().of(name) == &rule) values[name] = {value, write};
       return true;
     };
     const bool is_cp = rule.mode == Mode::kCp;
@@ -35,7 +35,7 @@ std::map<std::string, std::string> lasting_strings(const node::Machine& machine)
         if (&machine.rules().of(name) == &rule) values.erase(std::string(name));
         // A counter can return to an earlier value, so two equal reads prove nothing.
         const bool expires = group->ap()->find_row(expiry_name(name), [](const auto&) {});
-        if (cell.live() && cell.counter.empty() && !expires) add(std::string(name), cell.value);
+        if (cell.live() && cell.counter.empty() && !expires) add(std::string(name), cell.value, cell.tag.dot);
         return true;
       });
     }
@@ -147,7 +147,8 @@ std::string Backups::check() {
   restored.start();
   if (!restored.settle()) return "the restored cluster does not serve every keyspace";
   const node::Machine& machine = restored.machine();
-  for (const auto& [key, value] : expected_) {
+  for (const auto& [key, string] : expected_) {
+    const std::string& value = string.first;
     const KeyspaceRule& rule = machine.rules().of(key);
     std::optional<std::string> actual;
     if (rule.mode == Mode::kCp) {

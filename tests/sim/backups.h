@@ -18,6 +18,9 @@ namespace capstan::sim {
 
 class Backups {
  public:
+  // An AP string has its write too, because a client can restore an earlier value.
+  using Strings = std::map<std::string, std::pair<std::string, Dot>>;
+
   Backups(Cluster& cluster, const TruthKeeper& truth) : cluster_(cluster), truth_(&truth) {}
   explicit Backups(Cluster& cluster) : cluster_(cluster) {}  // for an AP cluster
   void start();
@@ -33,7 +36,7 @@ class Backups {
 
   Cluster& cluster_;
   const TruthKeeper* truth_ = nullptr;
-  std::map<std::string, std::string> expected_;
+  Strings expected_;
   Index applied_;         // by any node, at the request
   bool started_ = false;  // the first piece has arrived
   std::unique_ptr<BackupStream> stream_;

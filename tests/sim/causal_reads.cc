@@ -97,6 +97,7 @@ void CausalReads::write(int node) {
                                          : RequestOp{PutRequest{.key = slot, .value = value}});
   }
   submit(node, std::move(txn), [this, node, number](const TxnResult&) {
+    writes_[number].is_acknowledged = true;
     raise_to(clients_[node].seen, writes_[number].implies);
   });
 }
@@ -137,10 +138,18 @@ void CausalReads::read(int node) {
 }
 
 void CausalReads::check(int node, const std::vector<std::string>& asked, const Versions& found) {
-  // A lost write can be discarded, or be salvaged row by row without its dependencies.
+  // A lost write can be discarded, or be salvaged row by row without its dependencies. If its node
+  // crashed before it stored the write, the corrupted copy of a peer can be the only one.
   const auto is_excused = [this](const Write& write) {
+    const FaultLog& log = cluster_.faults->log();
+    const bool has_own_copy =
+        write.is_acknowledged || !log.held_since(write.node, Effect::kDown, write.time);
+    const auto has_corrupted_it = [&](const auto& one) {
+      return (one->number() == write.node || !has_own_copy) &&
+             log.held_since(one->number(), Effect::kCorrupt, write.time);
+    };
     return cluster_.faults->may_have_lost(write.node, write.time) ||
-           cluster_.faults->log().held_since(write.node, Effect::kCorrupt, write.time);
+           std::ranges::any_of(cluster_.nodes, has_corrupted_it);
   };
   Versions& seen = clients_[node].seen;
   for (const auto& [slot, number] : found) {

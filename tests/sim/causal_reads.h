@@ -37,6 +37,7 @@ class CausalReads {
     int node = 0;
     Micros time = 0;
     Versions implies;  // itself and its dependencies
+    bool is_acknowledged = false;
   };
   struct Client {
     Actor actor;

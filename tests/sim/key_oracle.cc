@@ -127,6 +127,10 @@ void KeyOracle::commanded(const ap::StoredKey& key, const VersionVector& saw, co
   check(*history, key, node);
 }
 
+void KeyOracle::converted(ByteView key) {
+  if (key.starts_with(prefix_)) histories_[std::string(key)].is_abandoned = true;
+}
+
 void KeyOracle::settled(const ap::StoredKey& key, const VersionVector& saw, const Dot& dot,
                         KeyClock clock) {
   History* history = history_of(key);

@@ -34,6 +34,7 @@ class KeyOracle final : public ap::KeyObserver {
 
   void commanded(const ap::StoredKey& key, const VersionVector& saw, const Step& step,
                  const Write& write) override;
+  void converted(ByteView key) override;
   void settled(const ap::StoredKey& key, const VersionVector& saw, const Dot& dot,
                KeyClock clock) override;
   void merged(const ap::StoredKey& key, const KeyArrival& arrival, const Dot& dot,

@@ -171,6 +171,8 @@ void draw_process_and_disk(Options& o, const OptionDraws& draw) {
   // So small that a full join's list is read in pieces, which else takes a large store.
   o.sync_list_keys = draw.one_of<std::size_t>("sync_list_keys", {1, 3, kSyncListKeys});
   o.sync_deleted_keys = draw.one_of<std::size_t>("sync_deleted_keys", {0, 4, kCollectedDeletesMax});
+  o.change_index_bytes = draw.one_of<std::size_t>(
+      "change_index_bytes", {0, 8'000, kChangeIndexBytes, kChangeIndexBytes});
   o.sync_slice_bytes = draw.one_of<std::size_t>("sync_slice_bytes", {1, 100, kSyncSliceBytes});
 }
 
@@ -288,6 +290,7 @@ std::string to_text(const Options& o) {
   number("checkpoint_interval", o.checkpoint_interval);
   number("sync_list_keys", o.sync_list_keys);
   number("sync_deleted_keys", o.sync_deleted_keys);
+  number("change_index_bytes", o.change_index_bytes);
   number("sync_slice_bytes", o.sync_slice_bytes);
   number("watch_all_max", o.watch_all_max);
   number("push_all_max", o.push_all_max);

@@ -75,6 +75,7 @@ struct Options {
   Micros checkpoint_interval = 30 * kSecond;
   std::size_t sync_list_keys = kSyncListKeys;
   std::size_t sync_deleted_keys = kCollectedDeletesMax;
+  std::size_t change_index_bytes = kChangeIndexBytes;
   std::size_t sync_slice_bytes = kSyncSliceBytes;
 
   // AP: larger groups watch, tell and push through a few

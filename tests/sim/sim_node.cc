@@ -166,6 +166,7 @@ void SimNode::tune_engine(EngineConfig& config) const {
   config.sync_deleted_keys = options_.sync_deleted_keys;
   config.stores_keys = options_.key_layout;
   config.key_observer = observer_.keys;
+  config.change_index_bytes = options_.change_index_bytes;
   config.sync_slice_bytes = options_.sync_slice_bytes;
   config.watch_all_max = options_.watch_all_max;
   config.push_all_max = options_.push_all_max;

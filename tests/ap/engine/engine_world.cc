@@ -82,6 +82,7 @@ void EngineWorld::start(std::size_t i) {
   config.checkpoint_interval = kSecond;
   config.memtable_bytes_max = memtable_bytes_max_;
   config.seed = i;
+  config.change_index_bytes = change_index_bytes;
   config.sync_deleted_keys = sync_deleted_keys;
   config.sync_slice_bytes = sync_slice_bytes;
   config.stores_keys = stores_keys;

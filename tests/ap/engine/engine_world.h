@@ -87,7 +87,8 @@ class EngineWorld {
   ClusterVersion cluster_version;
   const bool stores_keys = KeyLayout::is_selected();     // from cluster version 5
   std::size_t sync_deleted_keys = kCollectedDeletesMax;  // from each node's next start
-  std::size_t sync_slice_bytes = kSyncSliceBytes;        // likewise
+  std::size_t change_index_bytes = kChangeIndexBytes;
+  std::size_t sync_slice_bytes = kSyncSliceBytes;  // likewise
   // Called with each message that is sent.
   std::function<void(std::size_t from, const Message& message)> on_send;
 

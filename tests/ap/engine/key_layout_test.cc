@@ -12,6 +12,8 @@
 #include "ap/key/key_rows.h"
 #include "ap/wire/packed.h"
 #include "tests/ap/engine/cleanup_scenarios.h"
+#include "tests/ap/engine/excluded_key_scenarios.h"
+#include "tests/ap/engine/key_recovery_scenarios.h"
 #include "tests/ap/engine/key_scenarios.h"
 #include "tests/ap/engine/ledger_status.h"
 
@@ -248,6 +250,28 @@ TEST_CASE_FIXTURE(KeyLayout, "ap keys: a key that has followed its lease stays a
 
 TEST_CASE_FIXTURE(KeyLayout, "ap keys: renewed keys do not delay the expiry of another one") {
   CHECK(expiry_follows_renewed_keys() == "");
+}
+
+TEST_CASE_FIXTURE(KeyLayout, "ap keys: a sync reads the change index from the table") {
+  for (const bool restarts : {false, true})
+    CHECK(absent_member_reads_stored_changes(restarts) == "");
+}
+
+TEST_CASE_FIXTURE(KeyLayout, "ap keys: a salvage keeps a PERSIST, and the writes of peers") {
+  CHECK(salvaged_persist_meets_salvaged_ttl() == "");
+  CHECK(salvaged_ttl_meets_later_field() == "");
+}
+
+TEST_CASE_FIXTURE(KeyLayout, "ap keys: a removed member collects no garbage") {
+  CHECK(removed_member_keeps_tombstone() == "");
+}
+
+TEST_CASE_FIXTURE(KeyLayout, "ap keys: a write that a sync drops keeps its status") {
+  CHECK(ledger_keeps_dropped_writes() == "");
+}
+
+TEST_CASE_FIXTURE(KeyLayout, "ap keys: excluded members report each change once") {
+  CHECK(repeated_report_finds_nothing() == "");
 }
 
 TEST_CASE("ap keys: a replica that stores rows does not apply the state of a key" *

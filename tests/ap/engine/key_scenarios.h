@@ -62,6 +62,30 @@ inline std::string expiry_follows_renewed_keys() {
   return world.status(1).keys == kRenewed ? "" : "the expired key is still stored";
 }
 
+// Node 0 moves its change index to the table. Only the first of its two writes becomes
+// stable before node 1 asks for the second.
+inline std::string absent_member_reads_stored_changes(bool restarts) {
+  EngineWorld world(3);
+  world.change_index_bytes = 0;
+  world.stop(0);
+  world.start(0);
+  world.run(kSecondTicks);
+  world.cut({{0, 1}, {2}});
+  redis(world, 0, "set first v");
+  world.run(kSecondTicks);
+  world.cut({{0}, {1, 2}});
+  redis(world, 0, "set second v");
+  world.run(kSecondTicks);
+  world.cut({{0, 2}, {1}});
+  world.run(2 * kSecondTicks);
+  world.crash(2);
+  if (restarts) world.stop(0);
+  if (restarts) world.start(0);
+  world.heal();
+  world.run(kSecondTicks);
+  return redis(world, 1, "get second") == "v" ? "" : "the sync has omitted a write";
+}
+
 // Node 0 learns of an attached key after its last keep-alive, and extends it. Node 1 then expires
 // the lease.
 inline std::string keep_alive_follows_extended_key() {

@@ -4,16 +4,20 @@
 
 #include <algorithm>
 #include <map>
+#include <optional>
 #include <string>
 #include <vector>
 
 #include "ap/replica/cell.h"
+#include "core/storage/memory_base.h"
 #include "core/util/random.h"
 
 namespace capstan::ap {
 
 TEST_CASE("change index: keys that lack are counted, or told from some buckets if they are many") {
-  ChangeIndex index;
+  const MemoryBase base;
+  Table table(base);
+  ChangeIndex index(table);
   const Actor actor{NodeId{1}, 1};
   for (std::uint64_t i = 1; i <= 30'000; ++i) {
     const std::string key = "key " + std::to_string(i);
@@ -29,15 +33,22 @@ TEST_CASE("change index: keys that lack are counted, or told from some buckets i
   CHECK(about != 20'000);
   CHECK(about > 19'000);
   CHECK(about < 21'000);
+  index.spill(0);
+  CHECK(index.memory_bytes() == 0);
+  CHECK(index.count_missing(seen, 5'000) == about);
   seen.raise(actor, {30'000});
   CHECK(index.count_missing(seen, 0) == 0);
 }
 
-TEST_CASE("change index: random additions, removals and trims match a std::map") {
-  for (std::uint64_t seed = 1; seed <= 4; ++seed) {
+TEST_CASE("change index: random additions, removals, trims and spills match a std::map") {
+  for (std::uint64_t seed = 1; seed <= 7; ++seed) {
     INFO("seed ", seed);
     Rng rng{seed};
-    ChangeIndex index;
+    const MemoryBase base;
+    Table table(base);
+    std::optional<ChangeIndex> holder(std::in_place, table);
+    ChangeIndex& index = *holder;
+    const bool spills = seed > 4;
     std::map<Dot, std::pair<std::string, bool>> model;
     VersionVector written, stable;
     // Seed 4 writes enough long keys between two trims to overflow the young entries.
@@ -57,7 +68,14 @@ TEST_CASE("change index: random additions, removals and trims match a std::map")
         index.remove(bucket_of(at->second.first), at->first);
         model.erase(at);
       }
-      REQUIRE(index.size() == model.size());
+      if (spills && rng.chance(0.01)) index.spill(rng.below(10'000));
+      if (spills && rng.chance(0.002)) {  // a restart
+        holder.emplace(table).load();
+        for (const auto& [dot, entry] : model) {
+          index.restore(bucket_of(entry.first), dot, entry.first, entry.second);
+        }
+      }
+      if (!spills || step % 50 == 0) REQUIRE(index.size() == model.size());
       if (!rng.chance(seed == 4 ? 0.001 : 0.01)) continue;
 
       stable.raise(actor, {std::min(earlier.sequence.value, last)});
@@ -68,17 +86,32 @@ TEST_CASE("change index: random additions, removals and trims match a std::map")
         if (stable.covers(dot) && entry.second) expected.push_back(entry.first);
       }
       CHECK(index.count_missing(stable, UINT64_MAX) == unstable);
-      CHECK(index.trim(stable, SIZE_MAX,
-                       [&](Bucket, const Dot&, const std::string& key) { got.push_back(key); }));
+      const auto collect = [&](Bucket, const Dot&, const std::string& key) { got.push_back(key); };
+      if (spills) {
+        for (int call = 0; !index.trim(stable, 20, collect); ++call) REQUIRE(call < 10'000);
+      } else {
+        CHECK(index.trim(stable, SIZE_MAX, collect));
+      }
       std::erase_if(model, [&](const auto& entry) { return stable.covers(entry.first); });
       if (rng.chance(0.3)) {
         for (const auto& [dot, entry] : model) expected.push_back(entry.first);
         for (std::size_t b = 0; b < kBuckets; ++b) index.missing(static_cast<Bucket>(b), {}, got);
+      } else if (rng.chance(0.3)) {
+        const Sequence upto{rng.below(last + 2)};
+        for (const auto& [dot, entry] : model) {
+          if (dot.actor == actor && dot.sequence <= upto) expected.push_back(entry.first);
+        }
+        index.of(actor, upto, got);
       }
       std::ranges::sort(expected);
       std::ranges::sort(got);
       REQUIRE((got == expected));
     }
+    CHECK(index.trim(written, SIZE_MAX, [](Bucket, const Dot&, const std::string&) {}));
+    table.scan(Space::kOrder, {}, {}, [](ByteView row, ByteView) {
+      FAIL_CHECK("a row remains: ", row);
+      return false;
+    });
   }
 }
 

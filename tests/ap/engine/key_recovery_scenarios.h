@@ -1,0 +1,113 @@
+// Directed histories of keys on corrupted or removed members. Each returns its first wrong result.
+#pragma once
+
+#include <cstddef>
+#include <initializer_list>
+#include <string>
+
+#include "ap/replica/key_ledger.h"
+#include "core/storage/memory_base.h"
+#include "tests/ap/engine/redis_text.h"
+#include "tests/ap/engine/renewal_scenarios.h"
+
+namespace capstan::ap::test {
+
+inline void corrupt(EngineWorld& world, std::size_t node) {
+  world.crash(node);
+  world.damage(node);
+}
+
+// Only two corrupted members have the key. Either of them can restore it first.
+inline std::string salvaged_persist_meets_salvaged_ttl() {
+  for (const std::size_t writer : {0U, 1U}) {
+    EngineWorld world(3);
+    world.cut({{0, 1}, {2}});
+    redis(world, writer, "set k v ex 1000");
+    world.run(kSecondTicks);
+    world.cut({{0}, {1}, {2}});
+    redis(world, 1 - writer, "persist k");
+    world.run(kSecondTicks);
+    for (const std::size_t node : {0U, 1U}) corrupt(world, node);
+    for (const std::size_t node : {0U, 1U}) world.start(node);
+    world.heal();
+    world.run(5 * kSecondTicks);
+    if (std::string wrong = expect_everywhere(world, "get k; ttl k", "v; -1"); !wrong.empty()) {
+      return wrong;
+    }
+  }
+  return "";
+}
+
+// The second salvage joins a TTL with a field that arrived after its deadline.
+inline std::string salvaged_ttl_meets_later_field() {
+  EngineWorld world(3);
+  world.cut({{0}, {1}, {2}});
+  redis(world, 0, "hset h early 1; pexpire h 500");
+  world.run(10);
+  corrupt(world, 0);
+  world.run(kSecondTicks);
+  redis(world, 1, "hset h late 2");
+  world.cut({{0, 1}, {2}});
+  world.start(0);
+  world.run(3 * kSecondTicks);
+  corrupt(world, 0);
+  world.start(0);
+  world.heal();
+  world.run(5 * kSecondTicks);
+  return expect_everywhere(world, "hgetall h", "late 2");
+}
+
+// Its directory can still be imported or copied, and an absent member lacks the delete.
+inline std::string removed_member_keeps_tombstone() {
+  EngineWorld world(4);
+  redis(world, 0, "set k v");
+  world.run(kSecondTicks);
+  world.cut({{0, 1, 2}, {3}});
+  redis(world, 0, "del k");
+  world.run(kSecondTicks);
+  world.submit(1, MemberChangeRequest{.action = MemberChangeRequest::Action::kRemove,
+                                      .member = EngineWorld::id(0)});
+  world.run(10 * kSecondTicks);
+  if (world.engine(0).members().standing() != Standing::kRemoved) return "it was not removed";
+  return world.engine(0).rows().get(Space::kCell, "k") ? "" : "it has collected the delete";
+}
+
+// A sync drops each kind of garbage, or replaces a hidden tombstone. The element is then rewritten.
+inline std::string ledger_keeps_dropped_writes() {
+  const Actor writer{{1}, 1}, other{{3}, 1};
+  const Dot write{writer, {1}};
+  const KeyCell value{{{{2}, write}, {}, false, "v"}, {}}, tombstone{{{{2}, write}, {}, true}, {}};
+  KeyCell increment, removal;
+  increment.slots.push_back({writer, {1}, {1}});
+  removal.slots.push_back({writer, {1}, {1}, {1}});
+  const KeyCell winner{{{{4}, {other, {1}}}, {}, false, "w"}, {}};
+  const std::initializer_list<std::pair<KeyCell, KeyCell>> changes = {
+      {value, {}}, {increment, {}}, {removal, {}}, {tombstone, winner}};
+  for (const auto& [before, after] : changes) {
+    const capstan::MemoryBase base;
+    Table table(base);
+    Books books(table);
+    StoredKey key(table, kKeySpace, "k");
+    key.rules().load_head({[&] {
+                             KeyHead::Writers writers;
+                             writers.push_back({writer, {2}, {}, {1}});
+                             writers.push_back({other, {1}});
+                             return writers;
+                           }(),
+                           {}},
+                          {});
+    key.rules().load_cell("hf", after);
+    VersionVector saw;
+    saw.raise(after.empty() ? writer : other, {2});
+    const DotSpans visible = key.head().visible();
+    KeyLedger ledger(books, key, visible, visible, other.node);
+    ledger.replaced({"hf", before}, after, &saw, true);
+    ledger.replaced({"hf", {}}, winner, &saw, true);
+    bool is_listed = books.fate(write) != WriteFate::kNowhere;
+    books.for_each_collected([&](const Dot& dot) { is_listed |= dot == write; });
+    if (!is_listed) return "a write has no status";
+  }
+  return "";
+}
+
+}  // namespace capstan::ap::test
