@@ -310,7 +310,9 @@ void Engine::State::flush() {
   Ready ready = replica.take_ready(pushes_now());
   report(ready.events);
   send_all(std::move(ready.send_now));
-  send_all(members.take_messages());
+  send_all(members.take_messages([this](MemberId peer) {
+    return sender.stream(peer, {ap_group(config.epoch), StreamKind::kPushes}).round_trip;
+  }));
   send_all(shares.take_messages());
   send_heartbeats();
   release(wal.seal(std::move(ready), checkpointer.has_room()));

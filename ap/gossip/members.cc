@@ -289,7 +289,21 @@ void Members::receive(MemberId from, const Beat& beat) {
 
 void Members::send_to(MemberId to) { out_.emplace_back(to, group_); }
 
-std::vector<std::pair<MemberId, Body>> Members::take_messages() { return std::exchange(out_, {}); }
+std::vector<std::pair<MemberId, Body>> Members::take_messages(
+    const std::function<Micros(MemberId)>& round_trip) {
+  std::vector<std::pair<MemberId, Body>> messages;
+  for (auto& [to, body] : std::exchange(out_, {})) {
+    if (const Group* group = std::get_if<Group>(&body)) {
+      Sent& last = sent_[to];
+      const auto ticks = static_cast<std::uint64_t>(round_trip(to) / kTick);
+      if (ticks_ < last.tick + ticks && last.group == *group && !mutants::member_list_repeated)
+        continue;
+      last = {*group, ticks_};
+    }
+    messages.emplace_back(to, std::move(body));
+  }
+  return messages;
+}
 
 std::vector<std::pair<Reply, Answer>> Members::take_answers() {
   return std::exchange(answers_, {});

@@ -20,6 +20,8 @@
 // A view spreads with the beats: they carry its hash, and who sees another one sends its own.
 #pragma once
 
+#include <functional>
+#include <map>
 #include <optional>
 #include <string>
 #include <utility>
@@ -113,7 +115,10 @@ class Members {
   // Keyspace: stops writes here. The state becomes removed once a member has stored this replica.
   void leave();
 
-  std::vector<std::pair<MemberId, Body>> take_messages();
+  // A peer gets the same list at most once per round trip. Every outdated heartbeat and list that
+  // is queued on a slow link asks for it, and the answers would keep that link full.
+  std::vector<std::pair<MemberId, Body>> take_messages(
+      const std::function<Micros(MemberId)>& round_trip);
   // To be answered once this turn's records are durable.
   std::vector<std::pair<Reply, Answer>> take_answers();
 
@@ -156,10 +161,15 @@ class Members {
   std::optional<std::vector<MemberId>> in_log_;  // nullopt: the log is not open yet
   bool log_formed_ = false;
   bool must_leave_ = false;
-  bool was_leaving_ = false;  // in this process, and not reinstated since
+  bool was_leaving_ = false;       // in this process, and not reinstated since
   std::uint64_t probe_until_ = 0;  // tick
   std::vector<std::pair<Reply, Answer>> answers_;
   std::vector<std::pair<MemberId, Body>> out_;
+  struct Sent {
+    Group group;
+    std::uint64_t tick = 0;
+  };
+  std::map<MemberId, Sent> sent_;  // the last list for each peer
 };
 
 // Replies to a removal whose member was reinstated, or is still leaving.

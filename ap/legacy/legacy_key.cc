@@ -60,6 +60,7 @@ class RowKey::Writes {
   struct Positions {
     KeyHead::Writer writer;
     Sequence first_visible = kNoPosition;
+    Sequence first_shown = kNoPosition;  // a slot is shown as long as its last increment is
     Sequence before_hidden = kNoPosition, last_hidden = {};
   };
 
@@ -72,9 +73,11 @@ class RowKey::Writes {
     Sequence& at = add(write).writer.*position;
     at = std::max(at, write.sequence);
   }
-  void add_visible(const Dot& write) {
-    Sequence& first = add(write).first_visible;
-    first = std::min(first, write.sequence);
+  void add_visible(const Dot& first, Sequence last) {
+    Positions& of = add(first);
+    of.first_visible = std::min(of.first_visible, first.sequence);
+    of.first_shown =
+        std::min(of.first_shown, key_mutants::older_slot_ends_hidden_write ? first.sequence : last);
   }
   void add_hidden(const DotSpan& span) {
     Positions& of = add({span.actor, span.last});
@@ -191,7 +194,7 @@ void RowKey::add_row(ByteView row, const Cell& cell, Writes& writes, Survey& sur
     writes.add_hidden(span_of(cell.tag.dot));
     if (!register_contents(cell)) survey.freed.raise(cell.tag.dot.actor, cell.tag.dot.sequence);
   } else if (cell.has_register() && !cell.deletes) {
-    writes.add_visible(cell.tag.dot);
+    writes.add_visible(cell.tag.dot, cell.tag.dot.sequence);
   }
   for (const CounterSlot& slot : cell.counter.slots()) {
     const bool has_sum = row != key_ && collection_of(row).type != DataType::kSet;
@@ -201,7 +204,7 @@ void RowKey::add_row(ByteView row, const Cell& cell, Writes& writes, Survey& sur
     const CounterSlot* prefix = hidden.counter.find(slot.actor);
     if (prefix != nullptr) writes.add_hidden({slot.actor, after, prefix->last});
     if (prefix != nullptr && prefix->last == slot.last) continue;
-    writes.add_visible({slot.actor, prefix != nullptr ? slot.last : next(after)});
+    writes.add_visible({slot.actor, prefix != nullptr ? slot.last : next(after)}, slot.last);
   }
 }
 
@@ -263,8 +266,7 @@ RowKey::Survey RowKey::survey() {
   for (const auto& [actor, of] : writes) {
     KeyHead::Writer& one = writers.push_back(of.writer);
     // Only a TTL can keep a write that precedes an expired one.
-    one.expired =
-        open.empty() ? std::min(of.last_hidden, before(of.first_visible)) : of.last_hidden;
+    one.expired = open.empty() ? std::min(of.last_hidden, before(of.first_shown)) : of.last_hidden;
     if (key_mutants::mark_converted_to_delete) one.cleared = one.expired;
   }
   survey.head = KeyHead(std::move(writers), std::move(open));

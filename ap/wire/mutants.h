@@ -30,19 +30,19 @@ CAPSTAN_AP_MUTANT(removal_early);    // what says "removed" goes while an additi
 CAPSTAN_AP_MUTANT(siblings_return);  // a sibling that was replaced comes back from an old copy
 CAPSTAN_AP_MUTANT(back_early);       // what a damaged copy kept comes back before all were met
 CAPSTAN_AP_MUTANT(gap_forgotten);    // records behind a WAL gap are replayed once it is released
-CAPSTAN_AP_MUTANT(log_founded_alone);  // one of three members bootstraps the keyspace log
-CAPSTAN_AP_MUTANT(voter_released);   // a member is removed before the keyspace Raft log is open
+CAPSTAN_AP_MUTANT(log_founded_alone);    // one of three members bootstraps the keyspace log
+CAPSTAN_AP_MUTANT(voter_released);       // a member is removed before the keyspace Raft log is open
 CAPSTAN_AP_MUTANT(salvage_without_ttl);  // salvaged writes lose their TTLs
 CAPSTAN_AP_MUTANT(salvage_pushed);       // a restored write is sent before it is durable
 CAPSTAN_AP_MUTANT(peer_register_dropped);  // a rebuild drops a write that its origin has lost
 CAPSTAN_AP_MUTANT(restored_slot_renamed);  // a restored increment does not merge with its original
 CAPSTAN_AP_MUTANT(restored_reset_unsent);  // a full sync omits the reset of a restored increment
-CAPSTAN_AP_MUTANT(concurrent_restores);        // two replicas restore the same register
-CAPSTAN_AP_MUTANT(correction_revives);    // a timestamp correction undoes a background removal
-CAPSTAN_AP_MUTANT(salvage_by_timestamp);  // an uncorrected timestamp in the WAL hides later writes
+CAPSTAN_AP_MUTANT(concurrent_restores);    // two replicas restore the same register
+CAPSTAN_AP_MUTANT(correction_revives);     // a timestamp correction undoes a background removal
+CAPSTAN_AP_MUTANT(salvage_by_timestamp);   // an uncorrected timestamp in the WAL hides later writes
 CAPSTAN_AP_MUTANT(script_effect_dropped);  // the real run omits the last write of a script
-CAPSTAN_AP_MUTANT(contacts_kept);        // a joining member waits for contacts that were removed
-CAPSTAN_AP_MUTANT(any_still);            // "as before" is taken for whatever beat was heard last
+CAPSTAN_AP_MUTANT(contacts_kept);          // a joining member waits for contacts that were removed
+CAPSTAN_AP_MUTANT(any_still);              // "as before" is taken for whatever beat was heard last
 CAPSTAN_AP_MUTANT(yes_wins);        // who had not heard that a right was taken back gives it again
 CAPSTAN_AP_MUTANT(past_forgotten);  // I5  what a write had seen of past lives is not minded
 CAPSTAN_AP_MUTANT(late_relay);  // I7  what a member wrote in a past life still comes through others
@@ -77,38 +77,39 @@ CAPSTAN_AP_MUTANT(renewal_ignored);  // a replica accepts a mark that its renewa
 CAPSTAN_AP_MUTANT(earlier_incarnations_assumed);  // an expiry covers writes that have not arrived
 CAPSTAN_AP_MUTANT(stable_marks_unsent);           // a full sync omits the rows that marks hide
 CAPSTAN_AP_MUTANT(hidden_rows_uncompared);        // it leaves such rows on an old copy
-CAPSTAN_AP_MUTANT(overtaking_write_expires);  // a half-merged sync leaves an old TTL in force
+CAPSTAN_AP_MUTANT(overtaking_write_expires);      // a half-merged sync leaves an old TTL in force
 CAPSTAN_AP_MUTANT(marks_salvaged);                // a rebuilt replica repeats its old marks
-CAPSTAN_AP_MUTANT(persist_collected);  // an old copy can expire a key that has lost its TTL
+CAPSTAN_AP_MUTANT(persist_collected);          // an old copy can expire a key that has lost its TTL
 CAPSTAN_AP_MUTANT(persist_removes_other_ttl);  // collecting a PERSIST removes a concurrent TTL
-CAPSTAN_AP_MUTANT(removed_time_spares);  // an expired write returns when a sync removes its TTL
+CAPSTAN_AP_MUTANT(removed_time_spares);    // an expired write returns when a sync removes its TTL
 CAPSTAN_AP_MUTANT(old_copy_renewal_seen);  // an expiry counts an old copy's later renewal as seen
-CAPSTAN_AP_MUTANT(old_copy_write_seen);  // or the writes of its next window
-CAPSTAN_AP_MUTANT(moved_write_salvaged);  // a write that another keyspace has taken is restored
+CAPSTAN_AP_MUTANT(old_copy_write_seen);    // or the writes of its next window
+CAPSTAN_AP_MUTANT(moved_write_salvaged);   // a write that another keyspace has taken is restored
 CAPSTAN_AP_MUTANT(restored_slot_keeps_marker);  // a remove-wins marker is never collected
-CAPSTAN_AP_MUTANT(seal_covers_old_copy);  // a seal takes over the omissions of its expiry time
+CAPSTAN_AP_MUTANT(seal_covers_old_copy);      // a seal takes over the omissions of its expiry time
 CAPSTAN_AP_MUTANT(deletion_covers_old_copy);  // a large delete removes writes that it has not seen
 CAPSTAN_AP_MUTANT(next_window_saves_restored);  // a TTL keeps elements that its node had expired
-CAPSTAN_AP_MUTANT(held_write_counts_expired);  // a TTL does not keep the survivors of an expiry
-CAPSTAN_AP_MUTANT(passed_renewal_restores);  // expired elements return in the next window
-CAPSTAN_AP_MUTANT(lower_incarnation_seen);  // a renewal counts an old copy's later expiry as seen
-CAPSTAN_AP_MUTANT(next_window_overrules);  // a TTL that was set after an expiry undoes it
-CAPSTAN_AP_MUTANT(awaited_key_unsealed);  // its expired renewal removes later writes
+CAPSTAN_AP_MUTANT(held_write_counts_expired);   // a TTL does not keep the survivors of an expiry
+CAPSTAN_AP_MUTANT(passed_renewal_restores);     // expired elements return in the next window
+CAPSTAN_AP_MUTANT(lower_incarnation_seen);   // a renewal counts an old copy's later expiry as seen
+CAPSTAN_AP_MUTANT(next_window_overrules);    // a TTL that was set after an expiry undoes it
+CAPSTAN_AP_MUTANT(awaited_key_unsealed);     // its expired renewal removes later writes
 CAPSTAN_AP_MUTANT(answer_stays_unanswered);  // a replica waits for contents that no peer has
-CAPSTAN_AP_MUTANT(claims_outlast_disk);   // older claims make writes stable once a disk has left
-CAPSTAN_AP_MUTANT(large_key_sealed);      // a peer seals every large key whose expiry arrives
-CAPSTAN_AP_MUTANT(contents_left_behind);  // a member hands over a renewal without its contents
-CAPSTAN_AP_MUTANT(suspension_salvaged);  // a suspended TTL returns and is never resumed
+CAPSTAN_AP_MUTANT(claims_outlast_disk);      // older claims make writes stable once a disk has left
+CAPSTAN_AP_MUTANT(large_key_sealed);         // a peer seals every large key whose expiry arrives
+CAPSTAN_AP_MUTANT(contents_left_behind);     // a member hands over a renewal without its contents
+CAPSTAN_AP_MUTANT(suspension_salvaged);      // a suspended TTL returns and is never resumed
 CAPSTAN_AP_MUTANT(edit_expires_in_salvage);  // an APPEND expires with the string that it extended
 CAPSTAN_AP_MUTANT(kept_ttl_unsalvaged);  // a string loses the suspended TTL that its SET has kept
 CAPSTAN_AP_MUTANT(late_time_outlasted);  // expired contents take the TTL of a concurrent window
-CAPSTAN_AP_MUTANT(cleanup_adds);  // the removal of expired increments counts as an addition
+CAPSTAN_AP_MUTANT(cleanup_adds);         // the removal of expired increments counts as an addition
 
 CAPSTAN_AP_MUTANT(excluded_member_collects);  // it drops a tombstone before its orphan report
-CAPSTAN_AP_MUTANT(lone_joiner_collects);  // it garbage-collects before it knows the members
+CAPSTAN_AP_MUTANT(lone_joiner_collects);      // it garbage-collects before it knows the members
 CAPSTAN_AP_MUTANT(displaced_actor_kept);  // a running peer stays refused after another disk's beat
 
 // Slow links and zones
+CAPSTAN_AP_MUTANT(member_list_repeated);       // each outdated heartbeat gets the member list
 CAPSTAN_AP_MUTANT(arriving_pushes_pulled);     // a sync fetches the writes that are being pushed
 CAPSTAN_AP_MUTANT(pushes_follow_gap);          // pushes that a sync must bring anyway are sent
 CAPSTAN_AP_MUTANT(zones_pushed_directly);      // a write crosses once for each remote member

@@ -7,6 +7,19 @@
 #include "cp/raft/mutants.h"
 
 namespace capstan::cp {
+namespace {
+
+// Below cluster version 5, the members would apply this write, although no client can read it.
+std::optional<Refusal> dropped_keyspace_refusal(const Context& ctx, const Command& command) {
+  const Keyspaces& keyspaces = ctx.machine.keyspaces();
+  if (command.checks_initial_rules || !keyspaces.checks_initial_rules() ||
+      !keyspaces.rules().is_initial() || command.knows > keyspaces.last_epoch()) {
+    return std::nullopt;
+  }
+  return keyspace_refusal(keyspaces.rules(), command.body, command.knows, true);
+}
+
+}  // namespace
 
 void ForwardInbox::on_forward(MemberId from, Term term, Forward forward) {
   if (!ctx_.raft.is_leader() || term != ctx_.raft.term()) return;
@@ -44,6 +57,8 @@ std::optional<Refusal> ForwardInbox::accept(MemberId from, Forward& forward) {
       no = {Reason::kInvalid, "refused: the leader cannot decode the command"};
     } else if (auto no_space = space_.write_refusal(takes_space(decoded->body))) {
       no = std::move(no_space);
+    } else if (auto dropped = dropped_keyspace_refusal(ctx_, *decoded)) {
+      no = std::move(dropped);
     } else if (std::holds_alternative<MemberChangeRequest>(decoded->body)) {
       change = std::move(decoded);
     }

@@ -74,9 +74,10 @@ std::optional<Refusal> Proposals::encode(Request& request, const Who& who, Write
                        " bytes, because each call counts its script until cluster version 4 is "
                        "active. Not applied."};
   }
-  write.command = encode_command({ctx_.actor, {last_sequence_}}, request.request_id, request.body,
-                                 who.value_or(std::nullopt), ctx_.machine.keyspaces().last_epoch(),
-                                 limits, channels);
+  write.command = encode_command(
+      {ctx_.actor, {last_sequence_}}, request.request_id, request.body, who.value_or(std::nullopt),
+      ctx_.machine.keyspaces().last_epoch(), limits, channels,
+      version >= ClusterVersion::k5 && ctx_.machine.keyspaces().checks_initial_rules());
   std::size_t bytes_max = input.request_bytes;
   if (request.caller.node_itself && is_version_2) {
     // A mode switch carries values that another node has accepted.

@@ -122,7 +122,7 @@ std::optional<Refusal> ReadExecutor::admit(const Read& read, Reply& out) {
   if (ctx_.is_witness()) return members_.witness_refusal();
   if (auto no = access_.denied(read.caller, read.body)) return no;
   const KeyspaceRules& rules = ctx_.machine.keyspaces().rules();
-  if (!rules.is_initial()) {
+  if (!rules.is_initial() || ctx_.machine.keyspaces().checks_initial_rules()) {
     Touched touched(rules);
     std::visit(touched, read.body);
     if (auto no = keyspace_refusal(touched)) return no;

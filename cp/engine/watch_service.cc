@@ -15,7 +15,9 @@ std::unique_ptr<WatchStream> WatchService::open(WatchOptions options,
     if (users.enabled() && (!who || users.must_read(*who, range))) {
       return watch_denial(caller, who.has_value());
     }
-    return keyspace_refusal(ctx_.machine.keyspaces().rules(), RequestBody(RangeRequest{range}));
+    const Keyspaces& keyspaces = ctx_.machine.keyspaces();
+    return keyspace_refusal(keyspaces.rules(), RequestBody(RangeRequest{range}), {UINT64_MAX},
+                            keyspaces.checks_initial_rules());
   };
   if (!options.key_events) return watches_.open(std::move(options), std::move(why_not));
   ctx_.machine.key_events().want(true);

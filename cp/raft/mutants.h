@@ -109,6 +109,8 @@ enum class Mutant {
   kRetriesFillLink = 147,            // new writes are queued behind one that has timed out
   kReadRequestsUnlimited = 148,      // a follower asks the leader once for each read
   kReadRoundsUnlimited = 149,        // each read sends a heartbeat to every follower
+  kOldHelloFounds = 150,             // a cluster forms with a member that is no longer connected
+  kDroppedKeyspaceWritable = 151,    // the log of an AP cluster takes keys after the last drop
 };
 
 struct Mutants {

@@ -244,6 +244,13 @@ void Raft::peer_connected(MemberId peer) {
 
 void Raft::peer_disconnected(MemberId peer) {
   connected_.erase(peer);
+  // The peer may form the cluster with a third member. If that one then lost its disk, the old
+  // hello would let this member form a second cluster.
+  const auto heard = hellos_.find(peer);
+  if (hard_.standing == Standing::kFresh && heard != hellos_.end() &&
+      heard->second.standing == Standing::kFresh && !Mutants::on(Mutant::kOldHelloFounds)) {
+    hellos_.erase(heard);
+  }
   if (const auto at = progress_.find(peer); at != progress_.end()) {
     at->second.waited_for = false;
     if (at->second.state == Progress::State::kReplicate) {

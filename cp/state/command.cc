@@ -16,6 +16,8 @@
 // - It also adds the operation 26, a call of a shared script (cp/state/script_store.h). That is a
 //   Redis command, b digest and b source. The source is empty if the script is stored.
 // - It also raises the longest list of an ordered transaction from 65,536 to 250,000.
+// - Cluster version 5 adds the formats 5 and 6. They have the fields of 3 and 4, and set
+//   Command::checks_initial_rules.
 // - An auth secret is a libsodium password hash, or the 32-byte token key for action 0 (enable).
 // - A member change (kind 13) is only forwarded to the leader, which appends a configuration
 //   (cp/raft/config.cc) instead. That lists the last 1,000 removals in order.
@@ -276,14 +278,16 @@ void write_request(FieldWriter io, const T& body, std::type_identity<std::varian
   if constexpr (kLogged) write_body(io, body);
 }
 
-void head_fields(auto io, auto& id, auto& request_id, auto& who, auto& knows) {
+void head_fields(auto io, auto& id, auto& request_id, auto& who, auto& knows,
+                 bool& checks_initial_rules) {
   unsigned format = who ? kFormatWithWho : kCommandFormat;
-  if (knows > Epoch{1}) format += kFormatsWithEpoch;
-  io.u8(format, kFormatWithWho + kFormatsWithEpoch);
+  if (knows > Epoch{1}) format += (checks_initial_rules ? 2 : 1) * kFormatsWithEpoch;
+  io.u8(format, kFormatWithWho + 2 * kFormatsWithEpoch);
+  checks_initial_rules = format > 2 * kFormatsWithEpoch;
   io.require(format >= kCommandFormat);
   write_id_fields(io, id, UINT32_MAX);
   io.bytes(request_id);
-  if (format == kFormatWithWho || format == kFormatWithWho + kFormatsWithEpoch) {
+  if (format >= kFormatWithWho && (format - kFormatWithWho) % kFormatsWithEpoch == 0) {
     auto& principal = io.content(who);
     io.bytes(principal.name);
     io.varint(principal.since);
@@ -292,7 +296,8 @@ void head_fields(auto io, auto& id, auto& request_id, auto& who, auto& knows) {
 }
 
 Kind read_command_head(Reader& in, Command& command) {
-  head_fields(Fields(in), command.id, command.request_id, command.who, command.knows);
+  head_fields(Fields(in), command.id, command.request_id, command.who, command.knows,
+              command.checks_initial_rules);
   std::uint8_t kind = in.u8();
   const bool version_4 = kind == kWithVersion4 || kind == kWithVersion4AndChannels;
   if (kind == kWithVersion4AndChannels)
@@ -337,8 +342,9 @@ bool has_more_operations(const TxnRequest& txn, std::size_t most) {
 // A command of the leader, without an ID or a user.
 std::string encode_leader_command(const auto& body) {
   std::string out;
-  const Command head{};
-  head_fields(Fields(out), head.id, head.request_id, head.who, head.knows);
+  Command head{};
+  head_fields(Fields(out), head.id, head.request_id, head.who, head.knows,
+              head.checks_initial_rules);
   write_body(Fields(out), body);
   return out;
 }
@@ -352,10 +358,11 @@ PutView view_of(const PutRequest& put) {
 std::string encode_command(const WriteId& id, ByteView request_id, const RequestBody& body,
                            const std::optional<Principal>& who, Epoch knows,
                            const std::optional<RequestLimits>& limits,
-                           const std::optional<std::vector<KeyRange>>& channels) {
+                           const std::optional<std::vector<KeyRange>>& channels,
+                           bool checks_initial_rules) {
   std::string out;
   out.reserve(64 + request_id.size() + request_bytes(body));
-  head_fields(Fields(out), id, request_id, who, knows);
+  head_fields(Fields(out), id, request_id, who, knows, checks_initial_rules);
   if (limits) put_limits(out, *limits, channels);
   constexpr std::type_identity<CommandBody> kCommands;
   std::visit([&](const auto& request) { write_request(Fields(out), request, kCommands); }, body);

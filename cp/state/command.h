@@ -86,6 +86,8 @@ struct Command {
   // The channels to which its scripts may publish, if the log has no users. nullopt: all.
   std::optional<std::vector<KeyRange>> channels = {};
   CommandBody body;
+  // See Keyspaces::checks_initial_rules(). Older entries replay without that check.
+  bool checks_initial_rules = false;
 };
 
 // See engine/request_cost.h.
@@ -99,10 +101,12 @@ bool counts_time(const TxnRequest& txn);
 // `body` is a write (is_write(); asserted), of a lease's grant with its id and a time
 // to live within the limits. Whether a compaction is physical is no part of it: that concerns only
 // the node that was asked. `limits` requires cluster version 2, and `channels` version 4.
+// `checks_initial_rules` requires version 5.
 std::string encode_command(const WriteId& id, ByteView request_id, const RequestBody& body,
                            const std::optional<Principal>& who = {}, Epoch knows = {1},
                            const std::optional<RequestLimits>& limits = {},
-                           const std::optional<std::vector<KeyRange>>& channels = {});
+                           const std::optional<std::vector<KeyRange>>& channels = {},
+                           bool checks_initial_rules = false);
 std::string encode_command(const LeaseTime& time);
 std::string encode_command(const WallTime& time);
 std::string encode_command(const LeaseExpiry& expiry);

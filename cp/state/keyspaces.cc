@@ -201,6 +201,10 @@ bool Keyspaces::holds_any(const KeyspaceRule& rule) const {
   return holds_outlines(rule);
 }
 
+bool Keyspaces::checks_initial_rules() const {
+  return own_ == Mode::kAp && last_ > Epoch{1} && !Mutants::on(Mutant::kDroppedKeyspaceWritable);
+}
+
 std::optional<std::string> Keyspaces::row(const std::string& name) const {
   auto row = mvcc_.get(name);
   return row ? std::optional(std::move(row->value)) : std::nullopt;

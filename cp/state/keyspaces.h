@@ -1,5 +1,5 @@
-// The rules of keyspaces as part of the replicated state (core/api/keyspace.h): every member knows the
-// same at the same place of the log, and a command whose keys belong to a group of their own by
+// The rules of keyspaces as part of the replicated state (core/api/keyspace.h): every member knows
+// the same at the same place of the log, and a command whose keys belong to a group of their own by
 // then is refused there, whoever took it and when.
 //
 // A keyspace leaves the log once its members have made ready for that, or the leader waits no
@@ -73,6 +73,9 @@ class Keyspaces {
   using RowVisitor = std::function<bool(const std::string& name, const std::string& value)>;
   void each_row(const KeyspaceRule& rule, const std::string& from, const RowVisitor& visit) const;
   bool holds_any(const KeyspaceRule& rule) const;
+  // Whether requests must be checked even if the default keyspace is the only one. In an AP
+  // cluster, a request can reach the log after its keyspace has been dropped.
+  bool checks_initial_rules() const;
   // One of them; nullopt: the log has none of this name.
   std::optional<std::string> row(const std::string& name) const;
   // Keys of it that hang on a lease. All leases belong to the default keyspace, so for that one
@@ -88,8 +91,8 @@ class Keyspaces {
     then.set(rule);
     return {table_, mvcc_, leases_, std::move(then)};
   }
-  // Takes away keys whose moment has come by then (datatypes/expiry.h), and leaves those that have left
-  // the log. nullopt: there is none.
+  // Takes away keys whose moment has come by then (datatypes/expiry.h), and leaves those that have
+  // left the log. nullopt: there is none.
   std::optional<TxnRequest> end_of_keys(Micros time) const;
 
   // ---- Where members were left out (cp/state/orphan_store.h)
@@ -179,8 +182,9 @@ std::optional<Refusal> keyspace_refusal(const Touched& touched, Epoch knows = {U
 // since, and returned, and its client may have asked again meanwhile.
 template <class Body>
 std::optional<Refusal> keyspace_refusal(const KeyspaceRules& rules, const Body& body,
-                                        Epoch knows = {UINT64_MAX}) {
-  if (rules.is_initial()) return std::nullopt;
+                                        Epoch knows = {UINT64_MAX},
+                                        bool checks_initial_rules = false) {
+  if (rules.is_initial() && !checks_initial_rules) return std::nullopt;
   Touched touched(rules);
   std::visit(touched, body);
   return keyspace_refusal(touched, knows);

@@ -323,7 +323,8 @@ void StateMachine::apply_body(const Command& command, Term term, const Answerer*
     return;
   }
   if (!Mutants::on(Mutant::kKeyspaceCheckedWhenTaken) &&
-      (out.refusal = keyspace_refusal(keyspaces_.rules(), command.body, command.knows))) {
+      (out.refusal = keyspace_refusal(keyspaces_.rules(), command.body, command.knows,
+                                      command.checks_initial_rules))) {
     return;
   }
   if ((out.refusal = alarms_.refusal(command))) return;

@@ -61,7 +61,8 @@ void KeyspaceGroups::end_turn() {
   follow();
   if (log_.is_applying()) return;  // the steps below read rows
   if (!stopping_) settle_orphans();
-  if (!stopping_ && std::exchange(misrouted_tick_, ticks_) != ticks_) move_misrouted();
+  if (!stopping_ && std::exchange(misrouted_tick_, ticks_) != ticks_) inform_salvages();
+  if (!stopping_) move_misrouted();
   if (!over_.empty()) let_go();
   for (const KeyspaceRule& rule : log_.keyspaces().rules().all()) {
     const auto group = groups_.find(group_of(rule));
@@ -69,21 +70,25 @@ void KeyspaceGroups::end_turn() {
   }
 }
 
-void KeyspaceGroups::move_misrouted() {
-  if (misrouted_) {
-    misrouted_->inform_salvage(config_.cluster_version());
-    misrouted_->advance(now());
-  }
+void KeyspaceGroups::inform_salvages() {
+  if (misrouted_) misrouted_->inform_salvage(config_.cluster_version());
   for (auto& [epoch, group] : groups_) {
     if (group.misrouted) group.misrouted->inform_salvage(config_.cluster_version());
   }
   for (Over& over : over_) {
     if (over.group.misrouted) over.group.misrouted->inform_salvage(config_.cluster_version());
   }
+}
+
+void KeyspaceGroups::move_misrouted() {
+  const auto advance = [this](MisroutedWrites& writes) {
+    if (!writes.advance(ticks_, now()) && config_.wants_turn) config_.wants_turn(0);
+  };
+  if (misrouted_) advance(*misrouted_);
   for (const KeyspaceRule& rule : log_.keyspaces().rules().all()) {
     const auto group = groups_.find(rule.epoch);
     if (group == groups_.end() || !group->second.misrouted || rule.is_changing()) continue;
-    group->second.misrouted->advance(now());
+    advance(*group->second.misrouted);
   }
 }
 

@@ -133,6 +133,7 @@ class KeyspaceGroups {
   void open_leftovers();
   bool has_late_writes(const Over& over) const;
   bool archive_conflicts(Over& over);
+  void inform_salvages();
   void move_misrouted();
   void opened_over(KeyspaceRule rule, std::unique_ptr<Store> store);
   void settle_orphans();

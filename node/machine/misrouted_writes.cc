@@ -55,10 +55,17 @@ void MisroutedWrites::inform_salvage(ClusterVersion version) {
   }
 }
 
-void MisroutedWrites::advance(Micros monotonic) {
+bool MisroutedWrites::advance(std::uint64_t tick, Micros monotonic) {
+  if (tick == tick_) return true;
   const bool has_inner = std::ranges::any_of(log_.keyspaces().rules().all(),
                                              [this](const auto& rule) { return is_inner(rule); });
-  if (mutants::misrouted_hidden || !has_inner || own_.busy()) return;
+  if (has_inner && own_.busy() && !mutants::busy_tick_skips_eviction) return false;
+  tick_ = tick;
+  if (has_inner && !own_.busy() && !mutants::misrouted_hidden) step(monotonic);
+  return true;
+}
+
+void MisroutedWrites::step(Micros monotonic) {
   const KeyspaceRule& outer = log_.keyspaces().rules().own();
   if (outer.proof.from == epoch_ && !outer.without.empty()) return;
   if (!pass_ && pass_is_due(monotonic)) pass_ = Pass{.deletes = found_};

@@ -48,10 +48,11 @@ class MisroutedWrites {
   MisroutedWrites(cp::Engine& log, ap::Engine& own, std::string prefix, Epoch epoch)
       : log_(log), own_(own), prefix_(std::move(prefix)), epoch_(epoch) {}
 
-  // Call these once per tick, at the end of the turn, while the log is not applying an entry.
-  // A mode switch waits for a salvage, so inform_salvage() is needed during a switch too.
+  // Call these at the end of a turn, while the log is not applying an entry. inform_salvage() is
+  // needed once per tick, also during a mode switch, which waits for a salvage.
   void inform_salvage(ClusterVersion version);
-  void advance(Micros monotonic);
+  // Takes one step per tick. False: the store has a suspended job, so the step needs another turn.
+  bool advance(std::uint64_t tick, Micros monotonic);
 
  private:
   struct Pass {
@@ -71,6 +72,7 @@ class MisroutedWrites {
   bool is_inner(const KeyspaceRule& rule) const;
   bool pass_is_due(Micros now);
   void scan(Pass& pass, Micros now);
+  void step(Micros monotonic);
   bool settle(const Batch& batch, bool deletes);
   std::map<std::string, VersionVector> moved_writes() const;
   std::optional<KeyspaceRule> first_migration(const KeyspaceRule& rule) const;
@@ -82,6 +84,7 @@ class MisroutedWrites {
   std::optional<Pass> pass_;
   std::optional<Batch> batch_;
   InternalRequests rules_read_;
+  std::uint64_t tick_ = 0;  // of the last step
   Micros last_pass_ = 0;
   bool found_ = false;  // in the last pass
   // Passes are frequent for a while after the rules, the reachable members or the writers changed.

@@ -22,6 +22,7 @@
 #include "tests/cp/raft/raft_builder.h"
 #include "tests/cp/raft/returning_disk.h"
 #include "tests/cp/raft/reused_copy.h"
+#include "tests/cp/state/dropped_keyspace.h"
 #include "tests/cp/state/layout_scenarios.h"
 #include "tests/cp/state/script_scenarios.h"
 
@@ -112,6 +113,14 @@ TEST_CASE("mutants: a member that uses the replaced entries of its WAL is caught
 
 TEST_CASE("mutants: a recovering member that keeps a deposed leader is caught") {
   check_caught(cp::Mutant::kDeposedLeaderKept, empty_followers_give_up_their_leader);
+}
+
+TEST_CASE("mutants: a second founding is caught") {
+  check_caught(cp::Mutant::kOldHelloFounds, forms_once);
+}
+
+TEST_CASE("mutants: a late write to a dropped keyspace is caught") {
+  check_caught(cp::Mutant::kDroppedKeyspaceWritable, refuses_keys_after_last_drop);
 }
 
 TEST_CASE("mutants: an empty member that waits forever is caught") {

@@ -133,6 +133,7 @@ TEST_CASE("mutants: every broken rule of the conversion to keys is caught") {
   const std::initializer_list<std::pair<bool*, std::string (*)()>> rows = {
       {&mark_converted_to_delete, ap::test::marks_meet_renewal_after_conversion},
       {&converted_ttl_holds_nothing, ap::test::marks_meet_renewal_after_conversion},
+      {&older_slot_ends_hidden_write, ap::test::older_element_survives_expiry},
       {&index_keeps_rows, ap::test::unreplicated_rows_are_converted},
       {&seal_unconverted, ap::test::seal_is_converted},
       {&deferred_delete_unconverted, ap::test::deferred_delete_is_converted},

@@ -82,6 +82,7 @@ TEST_CASE("slow link mutants: a transfer sends its data once") {
   for (const int node : {0, 1}) {
     check_needs_rule(cp::Mutant::kRetriesFillLink, [=] { return impatient_client_retries(node); });
   }
+  check_needs_rule(ap::mutants::member_list_repeated, member_list_crosses_once);
   check_needs_rule(ap::mutants::arriving_pushes_pulled, backlog({}, LinkEvent::kBurst));
   check_needs_rule(
       ap::mutants::pushes_follow_gap,

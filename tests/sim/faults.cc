@@ -212,6 +212,7 @@ void Faults::heal() {
   constexpr Micros kSlowDisksEnd = 3 * kSecond;
   world_.after(kSlowDisksEnd, [this] {
     net_.speed_up_links();
+    replace_refused_copies();
     for (auto& node : nodes_) {
       node->speed_up_disk();
       // An AP majority can found a cluster without a member of an older release. The handshake
@@ -367,7 +368,7 @@ void Faults::take_copy(int node) {
   SimNode& source = nodes_.at(node);
   if (!source.running() || !members_.is_member(node)) return;
   const cp::Engine* log = source.machine()->log();
-  Copy copy{node, source.id(), source.life(), std::nullopt, source.back_up()};
+  Copy copy{node, source.id(), source.life(), std::nullopt, source.back_up(), world_.now()};
   // The store of the Raft log is not open yet.
   if (log == nullptr && copy.files->stores.contains(kRaftGroup)) return;
   if (log != nullptr) copy.raft_life = log->raft().hard_state().life;
@@ -388,11 +389,29 @@ void Faults::restore_copy(const Copy& copy) {
   }
   if (target.running()) target.crash(false);
   world_.note(Kind::kFault, static_cast<std::uint64_t>(copy.node), copy.life, 0, "old copy");
+  const auto has_new_disk = [&](const auto& node) {
+    return !members_.is_member(node->number()) || log_.held_since(node->number(), Effect::kNewDisk, copy.taken);
+  };
+  if (std::ranges::all_of(nodes_, has_new_disk)) outlived_copies_.insert(copy.node);
   target.restore(copy.files);
   counters_.add("old backup restored");
   log_.note(copy.node, Effect::kOldCopy);
   note_damage(copy.node, {.old_life = copy.raft_life});
   restart_later(copy.node, some(kMillisecond, 300 * kMillisecond));
+}
+
+// If all disks were lost after a copy was taken, no member may know a directory of that copy. The
+// members then refuse it as another cluster (docs/lifecycle.md), and the operator empties the disk.
+void Faults::replace_refused_copies() {
+  for (const int number : outlived_copies_) {
+    SimNode& node = nodes_.at(number);
+    if (!node.running() || node.has_had_link() || !members_.is_member(number)) continue;
+    counters_.add("refused copy replaced");
+    node.crash(false);
+    node.wipe();
+    note_damage(number);
+    node.start();
+  }
 }
 
 // In part of the cases one member alone has heard of the last writes, and is out of reach while the

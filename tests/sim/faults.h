@@ -103,6 +103,7 @@ class Faults {
     std::uint64_t life;  // of the process
     std::optional<Actor> raft_life;
     std::shared_ptr<const Backup> files;
+    Micros taken;
   };
 
   void next();
@@ -121,6 +122,7 @@ class Faults {
   void strike_backup();
   void take_copy(int node);
   void restore_copy(const Copy& copy);
+  void replace_refused_copies();
   void stall(int node, Micros until);
   void strike_base();
   void damage_base(int node);
@@ -165,6 +167,7 @@ class Faults {
   std::map<int, Cut> cuts_;
   int cuts_made_ = 0;
   std::vector<Copy> copies_;
+  std::set<int> outlived_copies_;  // nodes whose restored copy is older than every member's disk
   std::optional<RestoreSource> restore_source_;
   std::set<int> salvaging_;
   std::set<int> has_had_log_;     // an earlier process has opened the Raft log

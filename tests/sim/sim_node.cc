@@ -758,6 +758,7 @@ void SimNode::open_link(const SimNode& other) {
     if (its.member == other.id()) link_down(earlier);
   }
   links_[peer] = other.greeting();
+  linked_life_ = life();
   has_met_foreign_node_ = has_met_foreign_node_ || other.is_foreign() != is_foreign();
   post(
       [this, peer, greeting = links_[peer]](node::Machine& machine) {

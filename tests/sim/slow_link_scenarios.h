@@ -5,7 +5,9 @@
 #include <algorithm>
 #include <cstddef>
 #include <cstdint>
+#include <optional>
 #include <string>
+#include <variant>
 #include <vector>
 
 #include "ap/engine/engine.h"
@@ -166,6 +168,31 @@ inline std::string backlog_crosses(const SlowLink& link, LinkEvent event) {
   cluster.wait(kSecond);
   if (cluster.net->shaped().inbound(1).link_is_full) return "copies follow the backlog";
   return link.mode == Mode::kAp || sites.world().leader() == 0 ? "" : "the leader has changed";
+}
+
+// The first keyspace changes the member list several times. A peer needs each version only once.
+inline std::string member_list_crosses_once() {
+  constexpr Micros kRoundTrip = 200 * kMillisecond;
+  TwoSites sites({.round_trip = kRoundTrip});
+  std::optional<ap::Group> last;
+  Micros sent_at = 0;
+  int lists = 0, repeated = 0;
+  sites.cluster().net->drop = [&](int from, int to, const node::PeerMessage& message) {
+    const auto* gossip = std::get_if<ap::Message>(&message);
+    const auto* list = gossip != nullptr ? std::get_if<ap::Group>(&gossip->body) : nullptr;
+    if (list == nullptr || from != 0 || to != 1 || gossip->epoch != Epoch{1}) return false;
+    ++lists;
+    if (last == *list && sites.now() - sent_at < kRoundTrip / 2) ++repeated;
+    last = *list;
+    sent_at = sites.now();
+    return false;
+  };
+  const KeyspaceRequest create =
+      QuietCluster::change(KeyspaceRequest::Action::kCreate, "k/", Mode::kCp);
+  const bool is_created = sites.world().insist(0, create).has_value();
+  sites.cluster().net->drop = nullptr;
+  if (!is_created || lists == 0) return "the member list has not changed";
+  return repeated == 0 ? "" : std::to_string(repeated) + " member lists were repeated";
 }
 
 // The link fails for a second after every four. Each attempt must keep what the last has brought.

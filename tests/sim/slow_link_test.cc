@@ -197,6 +197,10 @@ TEST_CASE("zones: the neighbours of a gateway report that they wait for it") {
   CHECK(waiting == 2);
 }
 
+TEST_CASE("slow link: a member list crosses once per round trip") {
+  CHECK(member_list_crosses_once() == "");
+}
+
 TEST_CASE("zones: a write crosses once, and three times without zones") {
   CHECK(writes_cross_once() == "");
   CHECK(steady_crossings({.nodes = 6, .bytes_per_second = 1'250'000}) > 3);

@@ -37,6 +37,22 @@ inline std::string marks_meet_renewal_after_conversion() {
   return expect_everywhere(world, "hgetall h; get n; get s", "a 1 b 2; 5; v");
 }
 
+// Node 2 seals the set, and learns before its sweep that node 0 has added the oldest element again.
+// Node 1 has renewed the set.
+inline std::string older_element_survives_expiry() {
+  RowWorld world;
+  redis(world, 0, "sadd s z");
+  fill_set(world, 0, "s", 6000);
+  world.run(kSecondTicks);
+  world.cut({{0, 2}, {1}});
+  redis(world, 1, "expire s 3600");
+  redis(world, 2, "pexpire s 1");
+  redis(world, 0, "sadd s z");
+  world.run(kSecondTicks);
+  world.upgrade();
+  return expect_everywhere(world, "scard s", "6001");
+}
+
 inline std::string unreplicated_rows_are_converted() {
   RowWorld world;
   redis(world, 0, "sadd s old gone; hset h f 1; expire h 3600");

@@ -43,4 +43,23 @@ inline bool forms_with_damaged_founder() {
   return cluster.run_until([&] { return cluster.leader() != 0; });
 }
 
+// Member 1 hears only that member 3 is empty. The other two form, and member 2 loses its disk.
+inline bool forms_once() {
+  CpCluster cluster(3);
+  cluster.filter = [](int from, int to, const cp::Message& message) {
+    const auto* hello = std::get_if<cp::Hello>(&message.body);
+    return to != 1 || (from == 3 && hello != nullptr && hello->standing == cp::Standing::kFresh);
+  };
+  REQUIRE(cluster.put_now(cluster.elect(), "k", "v").outcome == Outcome::kOk);
+  cluster.crash(3);
+  cluster.crash(2);
+  cluster.wipe(2);
+  cluster.filter = nullptr;
+  cluster.start(2);
+  cluster.run(200);
+  if (cluster.leader() != 0) return false;
+  cluster.start(3);
+  return value_of(cluster.get_now(cluster.elect(), "k")) == "v";
+}
+
 }  // namespace capstan::test

@@ -140,6 +140,10 @@ TEST_CASE("members: a cluster forms although a WAL was damaged before the first 
   CHECK(forms_with_damaged_founder());
 }
 
+TEST_CASE("members: a disk that is lost after the founding does not cause a second one") {
+  CHECK(forms_once());
+}
+
 TEST_CASE_FIXTURE(Elected, "members: a learner stays one until it is promoted, and only in step") {
   REQUIRE(cluster.ask(leader, add(4, true)).outcome == Outcome::kOk);
   CHECK(cluster.ask(leader, add(5, true)).reason == Reason::kTooManyLearners);

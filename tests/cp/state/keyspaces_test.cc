@@ -10,6 +10,7 @@
 #include "datatypes/expiry.h"
 #include "engine/request_check.h"
 #include "tests/cp/engine/cp_cluster.h"
+#include "tests/cp/state/dropped_keyspace.h"
 #include "tests/cp/state/machine_store.h"
 #include "tests/support/request_ops.h"
 
@@ -61,6 +62,21 @@ struct KeyspaceStore : test::MachineStore {
 };
 
 }  // namespace
+
+TEST_CASE("keyspaces: the log of an AP cluster refuses keys after its last keyspace is dropped") {
+  CHECK(test::refuses_keys_after_last_drop());
+}
+
+TEST_CASE("keyspaces: below cluster version 5, the leader refuses that write if it is forwarded") {
+  CpCluster cluster({.own = Mode::kAp});
+  cluster.version = ClusterVersion::k4;
+  const int leader = cluster.elect();
+  test::use_an_epoch(cluster, leader);
+  cluster.run(10);
+  CHECK(cluster.put_now(leader % 3 + 1, "k", "v").reason == Reason::kWrongEpoch);
+  // An entry of that version keeps its result, so that all releases agree.
+  CHECK(cluster.put_now(leader, "k", "v").outcome == Outcome::kOk);
+}
 
 TEST_CASE("keyspaces: what has left the log is refused where it is applied, whole") {
   KeyspaceStore store;
