@@ -31,7 +31,7 @@ inline std::string salvaged_persist_meets_salvaged_ttl() {
     for (const std::size_t node : {0U, 1U}) world.start(node);
     world.heal();
     world.run(5 * kSecondTicks);
-    if (std::string wrong = expect_everywhere(world, "get k; ttl k", "v; -1"); !wrong.empty()) {
+    if (std::string wrong = expect_everywhere(world, "get k; pttl k", "v; -1"); !wrong.empty()) {
       return wrong;
     }
   }

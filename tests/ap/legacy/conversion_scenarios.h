@@ -37,20 +37,21 @@ inline std::string marks_meet_renewal_after_conversion() {
   return expect_everywhere(world, "hgetall h; get n; get s", "a 1 b 2; 5; v");
 }
 
-// Node 2 seals the set, and learns before its sweep that node 0 has added the oldest element again.
-// Node 1 has renewed the set.
+// A TTL reaches node 2 after its deadline, and spares only the oldest element, which node 2 has
+// added again. Node 1 has renewed the set.
 inline std::string older_element_survives_expiry() {
   RowWorld world;
-  redis(world, 0, "sadd s z");
-  fill_set(world, 0, "s", 6000);
+  redis(world, 2, "sadd s a; sadd s b");
   world.run(kSecondTicks);
   world.cut({{0, 2}, {1}});
   redis(world, 1, "expire s 3600");
-  redis(world, 2, "pexpire s 1");
-  redis(world, 0, "sadd s z");
+  world.cut({{0}, {1}, {2}});
+  redis(world, 2, "sadd s a");
+  redis(world, 0, "pexpire s 5");
+  world.cut({{0, 2}, {1}});
   world.run(kSecondTicks);
   world.upgrade();
-  return expect_everywhere(world, "scard s", "6001");
+  return expect_everywhere(world, "smembers s", "a b");
 }
 
 inline std::string unreplicated_rows_are_converted() {
