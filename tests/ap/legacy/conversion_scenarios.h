@@ -117,6 +117,26 @@ inline std::string second_grant_is_converted() {
   return world.read(2, "k") == "v" ? "" : "the key has expired";
 }
 
+// Node 1 gets an older, concurrent grant from a replica that has collected the revocation.
+inline std::string grant_meets_converted_revocation() {
+  RowWorld world;
+  world.run(kSecondTicks);
+  world.cut({{0, 1}, {2}});
+  world.get(2, LeaseGrantRequest{.ttl = 1000, .id = 7});
+  world.run(5);
+  world.get(0, LeaseGrantRequest{.ttl = 1000, .id = 7});
+  world.get(0, LeaseRevokeRequest{7});
+  world.run(kSecondTicks);
+  world.upgrade(kSecondTicks);
+  world.cut({{0, 2}, {1}});
+  world.run(8 * kSecondTicks);
+  world.heal();
+  world.run(2 * kSecondTicks);
+  StatusResult status;
+  world.engine(1).describe(status);
+  return status.returned == 0 ? "" : "the node reports a revived value";
+}
+
 // Node 2 has the total of a field at the edge of a delete, and the others have only a later one.
 inline std::string replicas_convert_differently() {
   RowWorld world;
