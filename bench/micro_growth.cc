@@ -7,6 +7,7 @@
 
 #include "ap/replica/books.h"
 #include "ap/replica/change_index.h"
+#include "core/storage/memory_base.h"
 #include "core/storage/table.h"
 #include "core/util/check.h"
 #include "core/util/random.h"
@@ -203,7 +204,9 @@ BENCHMARK(memtable_find_revision);
 void ap_index_write(benchmark::State& state) {
   constexpr std::uint64_t kLag = 30'000, kKeys = 100'000;
   const Actor actor{NodeId{1}, 1};
-  ap::ChangeIndex index;
+  const MemoryBase base;
+  Table table(base);
+  ap::ChangeIndex index(table);
   ap::DotSet superseded;
   Rng rng{1};
   std::uint64_t sequence = kKeys;

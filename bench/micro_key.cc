@@ -41,7 +41,7 @@ class RowPair {
  private:
   void run(std::vector<std::string> args) {
     Executed done;
-    ReplicaData store(*pair_.replicas[0], pair_.tables[0], done);
+    legacy::ReplicaData store(*pair_.replicas[0], pair_.tables[0], done);
     run_data(store, {std::move(args)});
     if (done.last.sequence.value < last_sent_ + kBatch) return;
     last_sent_ = done.last.sequence.value;

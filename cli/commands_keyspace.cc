@@ -8,6 +8,7 @@
 #include <set>
 #include <string>
 #include <thread>
+#include <utility>
 
 #include "cli/cli.h"
 #include "cli/commands_certificates.h"
@@ -198,6 +199,30 @@ bool confirmed(const Cli& cli, const std::string& prefix) {
                                    " on every node. Type the prefix to confirm:");
 }
 
+// A member accepts writes for an AP keyspace until it learns of the drop, and then deletes them.
+void await_drop(Cli& cli, const KeyspaceRule& dropped) {
+  using Clock = std::chrono::steady_clock;
+  const auto deadline = Clock::now() + std::chrono::seconds(2);
+  std::vector<PeerStatus> unaware = cli.members_to_ask().value_or(std::vector<PeerStatus>());
+  for (; !unaware.empty() && Clock::now() < deadline;
+       std::this_thread::sleep_for(std::chrono::milliseconds(10))) {
+    const std::vector<std::string> bodies(unaware.size(), kv_request_json(KeyspaceRequest{}));
+    for (const Asked& one :
+         cli.ask_each(std::exchange(unaware, {}), "POST", "/api/v1/kv", bodies)) {
+      const auto* known = std::get_if<KeyspacesResult>(&one.answer.reply.body);
+      if (known == nullptr ||
+          std::ranges::count(known->rules, dropped.epoch, &KeyspaceRule::epoch) > 0) {
+        unaware.push_back(one.member);
+      }
+    }
+  }
+  for (const PeerStatus& member : unaware) {
+    cli.talk("warning: " + member.name +
+             " has not confirmed the drop. The writes that it accepts under " +
+             printable(dropped.prefix) + " before it learns of the drop are deleted too.");
+  }
+}
+
 int drop(Cli& cli, const KeyspaceRule& rule) {
   const std::string name = printable(rule.prefix);
   const bool loses = rule.mode == Mode::kAp;
@@ -209,6 +234,7 @@ int drop(Cli& cli, const KeyspaceRule& rule) {
                                 .rule = {.prefix = rule.prefix}};
   const auto answer = cli.ask_ok(request);
   if (!answer) return answer.error();
+  if (loses) await_drop(cli, rule);
   return done(cli, *answer,
               loses ? name + " was dropped and its keys were deleted"
                     : name + " was dropped; its keys remain in CP mode");

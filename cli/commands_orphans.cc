@@ -129,7 +129,7 @@ int settle_orphans(Cli& cli, const KeyspaceRule& rule, bool merges) {
               ". Some TTLs are not set yet, which needs a quorum and cluster version 2.");
   } else {
     cli.print("Orphaned writes were merged into " + name +
-              ", except for keys modified since the switch.");
+              ", except for those that lost to another write or conflict with a later one.");
     return list_orphans(cli, rule);
   }
   return kExitDone;

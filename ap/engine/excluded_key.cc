@@ -92,6 +92,7 @@ ExcludedKey::ExcludedKey(const StoredKey& key, const Context& context)
              clock);
   merged_.string = cells.get(kOwnCell).reg;
   visible_ = merged_.head.visible();
+  has_deadline_ = RootView(merged_, context.now_ms).deadline != KeyTtl::kNoDeadline;
   if (is_news(others)) outline_ = reported(KeyOutline::Kind::kMerged, {}, others);
 }
 

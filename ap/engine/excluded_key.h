@@ -62,6 +62,7 @@ class ExcludedKey {
   // `has_row`: the element exists in CP mode.
   ElementChange element(ByteView name, KeyCell cell, bool has_row) const;
   TtlChange ttl() const;
+  bool has_deadline() const { return has_deadline_; }  // after the merge
   // Whether the merged key shows a write that the excluded member has.
   bool shows_own_cells() const { return key_.cells().count(visible_) > 0; }
 
@@ -76,6 +77,7 @@ class ExcludedKey {
   const StoredKey& key_;
   const Context& context_;
   Root cutover_, own_, merged_;
+  bool has_deadline_ = false;
   bool was_empty_ = false;  // at the cutover
   DotSpans visible_;        // in merged_
   std::optional<Outline> outline_;

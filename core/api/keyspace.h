@@ -132,6 +132,9 @@ struct Orphan {
   std::optional<std::int64_t> added = {};  // to a number, by writes that nobody else had
   // Replaces `added` for an increment that is no 64-bit integer. It needs cluster version 2.
   std::optional<std::string> added_decimal = {};
+  // These keep it listed if its key has changed since the switch. They need cluster version 5.
+  bool is_renewed = false;    // only a renewal has kept it, so any change counts
+  bool has_deadline = false;  // a removal of the key counts, because the TTL would be missing
 
   bool is_increment() const { return added || added_decimal; }
   friend bool operator==(const Orphan&, const Orphan&) = default;

@@ -111,6 +111,7 @@ enum class Mutant {
   kReadRoundsUnlimited = 149,        // each read sends a heartbeat to every follower
   kOldHelloFounds = 150,             // a cluster forms with a member that is no longer connected
   kDroppedKeyspaceWritable = 151,    // the log of an AP cluster takes keys after the last drop
+  kOutdatedOrphanMerges = 152,       // an orphan revives a removed key, without its TTL
 };
 
 struct Mutants {

@@ -4,7 +4,7 @@
 //
 // A rule has all its fields from format 2. An orphan with a decimal increment needs cluster version
 // 2. Levels, action 9 (set), an empty prefix and table format 3 need cluster version 3. Only format
-// 3 lists the rule of the default keyspace.
+// 3 lists the rule of the default keyspace. The last two flags of an orphan need cluster version 5.
 //
 // The step kinds are 0 report, 1 cut over to AP, 2 release CP rows, 3 import rows, 4 fence, 5 cut
 // over to CP, 6 abort, 7 counts and 8 orphans. During pre-copy, a report's vector is the literal
@@ -74,7 +74,7 @@ void orphan_fields(auto io, Like<Orphan> auto& orphan) {
   io.bytes(orphan.name);
   bool has_value = orphan.value.has_value(), has_added = orphan.added.has_value();
   bool has_decimal = orphan.added_decimal.has_value();
-  io.flags(has_value, has_added, has_decimal);
+  io.flags(has_value, has_added, has_decimal, orphan.is_renewed, orphan.has_deadline);
   io.require(has_value + has_added + has_decimal <= 1);
   if (has_value) io.bytes(io.content(orphan.value));
   if (has_added) io.u64(io.content(orphan.added));

@@ -5,6 +5,7 @@
 
 #include "core/util/coding.h"
 #include "core/util/trace.h"
+#include "cp/raft/mutants.h"
 #include "cp/state/mvcc_data.h"
 #include "datatypes/data_elements.h"
 #include "datatypes/data_expiry.h"
@@ -126,6 +127,14 @@ void OrphanExpiry::before_merge(const KeyspaceRule& rule, const Orphan& orphan, 
     const bool has_effect = has_ttl || expiry->deadline < kNever;
     if (has_effect && stays_listed_if_skipped(orphan)) touched.listed_if_changed.push_back(orphan);
   }
+}
+
+bool OrphanExpiry::is_outdated(const Orphan& orphan) const {
+  if (!orphan.is_renewed && !orphan.has_deadline) return false;
+  const std::string key = key_of_row(orphan.name);
+  if (command_.at(key).unchanged || Mutants::on(Mutant::kOutdatedOrphanMerges)) return false;
+  const MvccData store(mvcc_, leases_);
+  return orphan.is_renewed || (!store.has(key) && !data::has_collection(store, key));
 }
 
 void OrphanExpiry::not_merged(const Orphan& orphan) {

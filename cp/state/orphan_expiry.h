@@ -52,6 +52,9 @@ class OrphanExpiry {
   void reported(const KeyspaceRule& rule, const std::vector<Orphan>& orphans);
   // Call this inside the merge command, before each orphan.
   void before_merge(const KeyspaceRule& rule, const Orphan& orphan, Revision switched);
+  // Whether a change of its key since the switch keeps the orphan listed. It follows
+  // before_merge().
+  bool is_outdated(const Orphan& orphan) const;
   // The orphan was left to the operator, so its key must not get the TTL.
   void not_merged(const Orphan& orphan);
   // The TTL orphans of this command that must be left to the operator after all.

@@ -326,7 +326,8 @@ std::optional<Refusal> OrphanStore::resolve(const KeyspaceRules& rules, const Ke
     --state->second.orphans;
     if (!merges) continue;
     expiry_.before_merge(rule, orphan, state->second.switched_at);
-    if (!merge(rules, orphan, was_there, state->second.switched_at)) {
+    if (expiry_.is_outdated(orphan) ||
+        !merge(rules, orphan, was_there, state->second.switched_at)) {
       expiry_.not_merged(orphan);
       put(rule, orphan, true);
     }

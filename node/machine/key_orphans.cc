@@ -39,14 +39,21 @@ void add_element_orphans(const KeyOrphans::Sources& from, const ap::StoredKey& k
   if (change.loss && (change.loss->contents.value || may_exist)) {
     step.add({.member = {}, .name = name, .value = change.loss->contents.value});
   }
+  const bool is_renewed = !is_own && !has_row && change.kind == kValue;
+  const bool has_deadline = change.kind != kDelete && merge.has_deadline();
   if (change.kind == kIncrement) {
     const std::optional<std::int64_t> narrow = change.increment.narrow();
     step.add({.member = {},
               .name = name,
               .added = narrow,
-              .added_decimal = narrow ? std::nullopt : std::optional(change.increment.text())});
+              .added_decimal = narrow ? std::nullopt : std::optional(change.increment.text()),
+              .has_deadline = has_deadline});
   } else if (change.kind == kValue || (change.kind == kDelete && may_exist)) {
-    step.add({.member = {}, .name = name, .value = change.value});
+    step.add({.member = {},
+              .name = name,
+              .value = change.value,
+              .is_renewed = is_renewed,
+              .has_deadline = has_deadline});
   }
   const bool is_new_string = element == kOwnCell && key.notes().version == 1;
   const bool is_deleted_since =

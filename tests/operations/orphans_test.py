@@ -5,8 +5,8 @@ import shutil
 import signal
 import time
 
-from cluster import (AP_IN_AP, AP_IN_CP, CP_IN_AP, DEADLINE, Cluster, assert_equal, cluster_case,
-                     eventually_equal, happens_within, main, wait_until)
+from cluster import (AP_IN_AP, AP_IN_CP, CP_IN_AP, DEADLINE, DEFAULT_AP, Cluster, assert_equal,
+                     cluster_case, eventually_equal, happens_within, main, wait_until)
 
 LONG = 100_000  # seconds; a TTL that does not end during a test
 
@@ -164,6 +164,67 @@ def an_excluded_member_reports_the_keys_that_it_has_renewed(cluster, expiry):
         n1.cli("keyspace", "merge-orphans", "a/")
         assert_equal([(contents(n1, key), ttl_of(n1, key)) for key in keys],
                      [("f v", LONG), ("m", LONG), ("3", LONG), ("v", LONG), ("v", -1), (None, -2)])
+
+
+WRITES = {"string": "SET @ %", "counter": "INCRBY @ %", "hash": "HSET @ % v", "set": "SADD @ %",
+          "zset": "ZADD @ 1 %", "list": "RPUSH @ %"}
+
+
+@cluster_case(["before", "after"], on=AP_IN_CP)
+def a_merge_revives_no_removed_key(cluster, removal):
+    """Clients or deadlines remove the keys in CP mode, before or after the report."""
+    n1, _, n3 = cluster.nodes
+
+    def each_type(node, case, script):
+        for kind, write in WRITES.items():
+            run(node, script.replace("W", write, 1).replace("@", f"a/{case}/{kind}")
+                .replace("%", "1" if node is n1 else "2"))
+
+    def remove():
+        each_type(n1, "renewed", "SET @ new; DEL @")
+        each_type(n1, "deleted", "DEL @")
+        each_type(n1, "expired", "PEXPIRE @ 1")
+        each_type(n1, "replaced", "SET @ new")
+
+    for case, ttl in ("renewed", 2), ("replaced", 2), ("deleted", LONG), ("expired", LONG):
+        each_type(n1, case, f"W; EXPIRE @ {ttl}")
+    deadline = time.monotonic() + 2
+    cluster.wait_converged()
+    cluster.partition(n3)
+    for case in "renewed", "replaced":
+        each_type(n3, case, f"EXPIRE @ {LONG}")
+    for case in "deleted", "expired":
+        each_type(n3, case, f"W; EXPIRE @ {LONG}")
+    time.sleep(max(deadline + 1 - time.monotonic(), 0))
+    switch_without(cluster, n3)
+    if removal == "before":
+        remove()
+    heal_and_wait_for_report(cluster)
+    if removal == "after":
+        remove()
+    eventually_equal(lambda: n1.redis("KEYS", "a/expired/*"), [])
+    n1.cli("keyspace", "merge-orphans", "a/")
+    replaced = sorted(f"a/replaced/{kind}" for kind in WRITES)
+    assert_equal(sorted(n1.redis("KEYS", "a/*")), replaced)
+    assert_equal({contents(n1, key) for key in replaced}, {"new"})
+    assert_equal(n1.redis("DEL", *replaced), len(replaced))
+    assert_equal(n1.redis("KEYS", "a/*"), [])
+
+
+@cluster_case(on=DEFAULT_AP)
+def a_write_after_a_drop_stays(cluster):
+    n1, _, n3 = cluster.nodes
+    for number in range(10):
+        prefix = f"q{number}/"
+        wait_until(lambda: n1.cli("keyspace", "create", prefix, "--mode=ap"))
+        dropped = wait_until(lambda: n1.cli("keyspace", "drop", prefix, f"--confirm={prefix}"))
+        assert "warning" not in dropped.stderr, dropped.stderr
+        n3.redis("SET", prefix + "key", "v")
+        eventually_equal(lambda: n1.redis("GET", prefix + "key"), "v")
+    wait_until(lambda: n1.cli("keyspace", "create", "q/", "--mode=ap"))
+    cluster.partition(n3)
+    dropped = wait_until(lambda: n1.cli("keyspace", "drop", "q/", "--confirm=q/"))
+    assert "n3 has not confirmed the drop" in dropped.stderr, dropped.stderr
 
 
 @cluster_case(on=AP_IN_CP)

@@ -24,6 +24,7 @@
 #include "tests/cp/raft/reused_copy.h"
 #include "tests/cp/state/dropped_keyspace.h"
 #include "tests/cp/state/layout_scenarios.h"
+#include "tests/cp/state/outdated_orphans.h"
 #include "tests/cp/state/script_scenarios.h"
 
 namespace capstan::test {
@@ -113,6 +114,10 @@ TEST_CASE("mutants: a member that uses the replaced entries of its WAL is caught
 
 TEST_CASE("mutants: a recovering member that keeps a deposed leader is caught") {
   check_caught(cp::Mutant::kDeposedLeaderKept, empty_followers_give_up_their_leader);
+}
+
+TEST_CASE("mutants: an orphan that revives a removed key is caught") {
+  check_caught(cp::Mutant::kOutdatedOrphanMerges, outdated_orphans_stay_listed);
 }
 
 TEST_CASE("mutants: a second founding is caught") {

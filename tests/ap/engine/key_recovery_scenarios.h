@@ -5,6 +5,7 @@
 #include <initializer_list>
 #include <string>
 
+#include "ap/gossip/members.h"
 #include "ap/replica/key_ledger.h"
 #include "core/storage/memory_base.h"
 #include "tests/ap/engine/redis_text.h"

@@ -131,6 +131,20 @@ void check_converted(EngineWorld& world) {
 
 }  // namespace
 
+TEST_CASE("conversion: in both layouts, a TTL applies to the writes after a concurrent DEL") {
+  for (const bool converts : {false, true}) {
+    RowWorld world;
+    if (converts) world.upgrade();
+    redis(world, 0, "hset s user alice");
+    world.run(kSecondTicks);
+    world.cut({{0, 1}, {2}});
+    redis(world, 2, "expire s 9000; persist s");
+    redis(world, 0, "del s");
+    redis(world, 0, "hset s user bob; expire s 3600");
+    CHECK(expect_everywhere(world, "hgetall s; pttl s", "user bob; -1") == "");
+  }
+}
+
 TEST_CASE("conversion: directed histories end as the rules of expiry say") {
   for (const auto scenario :
        {marks_meet_renewal_after_conversion, unreplicated_rows_are_converted, seal_is_converted,

@@ -7,6 +7,7 @@
 #include <vector>
 
 #include "tests/cp/state/machine_store.h"
+#include "tests/cp/state/outdated_orphans.h"
 
 namespace capstan::cp {
 namespace {
@@ -58,6 +59,10 @@ TEST_CASE_FIXTURE(test::MachineStore, "orphan store: a restart during a merge lo
     FAIL_CHECK("the merge has left the row " << name);
     return true;
   });
+}
+
+TEST_CASE("orphan store: a merge revives no removed key without its TTL") {
+  CHECK(test::outdated_orphans_stay_listed());
 }
 
 }  // namespace
