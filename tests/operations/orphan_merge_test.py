@@ -37,7 +37,8 @@ def draw_history(rng):
 
     shared = [(0, 0, command(number)) for number in range(rng.randint(0, 3))]
     return [one for one in shared if str(SHORT_TTL_MS) not in one[2]] + [
-        (step, rng.choice((0, 2)), command(2 + step)) for step in range(1, rng.randint(2, STEPS + 1))]
+        (step, rng.choice((0, 2)), command(2 + step))
+        for step in range(1, rng.randint(2, STEPS + 1))]
 
 
 def read_keys(node, keys):
@@ -46,7 +47,8 @@ def read_keys(node, keys):
     ttls = node.pipeline([("TTL", key) for key in keys])
     values = node.pipeline([READS[kind].replace("@", key).split()
                             for kind, key in zip(types, keys, strict=True)])
-    return [(sorted(value) if kind in ("set", "list") else value, ttl if ttl < 0 else round(ttl, -3))
+    return [(sorted(value) if kind in ("set", "list") else value,
+             ttl if ttl < 0 else round(ttl, -3))
             for kind, value, ttl in zip(types, values, ttls, strict=True)]
 
 
