@@ -159,13 +159,16 @@ void KeyspaceLog::put_into_use() {
 }
 
 // One that joined is named by the log behind all that was agreed on without it.
-bool KeyspaceLog::knows_rules() const {
+bool KeyspaceLog::knows_rules() {
   if (!engine_ || !engine_->knows_keyspaces()) return false;
   const cp::Raft& raft = engine_->raft();
   const bool sound =
       raft.standing() == cp::Standing::kNormal || raft.standing() == cp::Standing::kFresh;
-  return sound && raft.config().is_member(config_.self) &&
-         engine_->applied() >= raft.config_index();
+  if (!sound || !raft.config().is_member(config_.self)) return false;
+  // A repaired log is complete before it is applied, and its early entries have outdated rules.
+  if (!needed_ && raft.standing() == cp::Standing::kNormal) needed_ = raft.commit();
+  return engine_->applied() >= raft.config_index() &&
+         (engine_->applied() >= needed_ || mutants::replayed_rules_trusted);
 }
 
 // ---- Who waits ----------------------------------------------------------------------------------

@@ -67,7 +67,7 @@ class KeyspaceLog {
   void put_into_use();
   bool has_cluster_member_list() const;
   bool assumes_no_log() const;
-  bool knows_rules() const;
+  bool knows_rules();
   bool has_everybody() const;
   bool misses_founder() const;
   bool takes_keyspaces() const;
@@ -85,6 +85,7 @@ class KeyspaceLog {
   bool has_log_ = false, in_use_ = false;
   bool saw_it_unused_ = false;    // so every keyspace was created with this node
   bool is_read_ = false;          // as far as it says which keyspaces there are
+  Index needed_;                  // the commit index when this node first counted as a member
   bool has_waited_ = false;       // the wait for a peer's member list has timed out
   std::optional<Micros> since_;   // the first turn
   cp::Engine* engine_ = nullptr;  // owned by the table

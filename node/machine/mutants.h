@@ -24,6 +24,7 @@ CAPSTAN_NODE_MUTANT(cp_session_ignored);         // a CP read does not wait for 
 CAPSTAN_NODE_MUTANT(token_not_advanced);         // a reply returns the token of its request
 CAPSTAN_NODE_MUTANT(default_fence_ignored);      // the founding group serves reads behind a fence
 CAPSTAN_NODE_MUTANT(busy_tick_skips_eviction);   // a job in every tick keeps moved rows forever
+CAPSTAN_NODE_MUTANT(replayed_rules_trusted);     // a new disk routes by a half-applied log
 CAPSTAN_NODE_MUTANT(founding_rows_kept);         // it keeps the keys that have switched to CP mode
 CAPSTAN_NODE_MUTANT(request_ids_move_late);      // a retry right after a switch applies again
 CAPSTAN_NODE_MUTANT(version_store_not_retried);  // a failed write of the cluster version is final
