@@ -223,14 +223,17 @@ def back_up_slowed_node(node):
         backup.result()
 
 
-@case
-def a_backup_from_the_conversion_restores():
+def restores_backup_from_the_conversion():
+    """Returns False if the conversion ended before the backup began."""
     with Cluster.of(*PLACEMENTS, start=False) as cluster:
         model, bulk = open_fixture(cluster, [["n1", "n2"]])
         n1 = cluster.nodes[0]
         cluster.start(wait=False)
         wait_logged("conversion_started", n1)
         back_up_slowed_node(n1)
+        before_backup = n1.log(since_start=True).partition(" backup_begun ")[0]
+        if before_backup.count(" conversion_complete ") >= AP_STORES:
+            return False
         cluster.kill()
         for node in cluster.nodes:
             node.wipe()
@@ -244,6 +247,12 @@ def a_backup_from_the_conversion_restores():
             if not exists:
                 del model.keys[key]
         verify(cluster, model, bulk)
+        return True
+
+
+@case
+def a_backup_from_the_conversion_restores():
+    assert any(restores_backup_from_the_conversion() for _ in range(5)), "each backup was too late"
 
 
 if __name__ == "__main__":
