@@ -30,6 +30,7 @@ CAPSTAN_KEY_MUTANT(hidden_delete_unlisted);
 CAPSTAN_KEY_MUTANT(removed_member_collects);
 CAPSTAN_KEY_MUTANT(salvaged_persist_dropped);
 CAPSTAN_KEY_MUTANT(salvaged_deadline_ends_all);
+CAPSTAN_KEY_MUTANT(salvaged_expiry_beats_renewal);
 CAPSTAN_KEY_MUTANT(outline_keeps_root);
 // Parts of a large key (ap/replica/partial_merges.h)
 CAPSTAN_KEY_MUTANT(last_part_precedes_checkpoint);

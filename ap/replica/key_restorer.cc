@@ -37,6 +37,15 @@ DotSpans KeyRestorer::visible_now() const {
   return parts_.keys.read(key_)->view(parts_.keys.clock()).visible();
 }
 
+// An expiry in the salvaged key loses to a renewal that it has not seen.
+bool KeyRestorer::is_renewed(const Dot& write) const {
+  const auto holds = [&, seen = salvaged_.head.seen()](const KeyTtl& ttl) {
+    return !seen.covers(ttl.dot) && ttl.held.contains(write);
+  };
+  return std::ranges::any_of(parts_.keys.read(key_)->head().ttls(), holds) &&
+         !key_mutants::salvaged_expiry_beats_renewal;
+}
+
 void KeyRestorer::restore() {
   const auto has_unseen = [this](const KeyHead::Writer& one) {
     return is_unseen({one.actor, one.last});
@@ -160,7 +169,8 @@ void KeyRestorer::restore_slot(const std::string& element, const KeySlot& slot) 
         {KeyLoss::Cause::kConcurrentWrite, element, slot.dot(), {{}, rest, slot.kind}});
   } else if (is_exact && !slot.totals.empty() && !mutants::restored_slot_renamed) {
     KeySlot restored = slot;
-    if (floor >= slot.begun) restored.removed = floor;
+    const bool is_kept = is_same && is_renewed(known->dot());
+    if (floor >= slot.begun && !is_kept) restored.removed = floor;
     parts_.editor.join_slot(key_, element, restored);
   } else {
     parts_.editor.add(key_, element, rest, slot.kind);

@@ -38,6 +38,7 @@ class KeyRestorer {
  private:
   bool is_unseen(const Dot& write) const;
   bool is_missing(const Dot& write) const;
+  bool is_renewed(const Dot& write) const;
   KeyCell current(ByteView element) const;
   DotSpans visible_now() const;
 

@@ -100,6 +100,7 @@ TEST_CASE("mutants: every broken rule of an engine that stores keys is caught") 
       {&hidden_delete_unlisted, ap::test::ledger_keeps_dropped_writes},
       {&removed_member_collects, ap::test::removed_member_keeps_tombstone},
       {&salvaged_persist_dropped, ap::test::salvaged_persist_meets_salvaged_ttl},
+      {&salvaged_expiry_beats_renewal, ap::test::salvaged_counter_meets_renewal},
       {&salvaged_deadline_ends_all, ap::test::salvaged_ttl_meets_later_field},
       {&outline_keeps_root, ap::test::repeated_report_finds_nothing},
       {&extended_key_detached, ap::test::keep_alive_follows_extended_key},

@@ -260,6 +260,7 @@ TEST_CASE_FIXTURE(KeyLayout, "ap keys: a sync reads the change index from the ta
 TEST_CASE_FIXTURE(KeyLayout, "ap keys: a salvage keeps a PERSIST, and the writes of peers") {
   CHECK(salvaged_persist_meets_salvaged_ttl() == "");
   CHECK(salvaged_ttl_meets_later_field() == "");
+  CHECK(salvaged_counter_meets_renewal() == "");
 }
 
 TEST_CASE_FIXTURE(KeyLayout, "ap keys: a removed member collects no garbage") {

@@ -58,6 +58,21 @@ inline std::string salvaged_ttl_meets_later_field() {
   return expect_everywhere(world, "hgetall h", "late 2");
 }
 
+// The counter expires and starts again on node 0, while node 2 has renewed it.
+inline std::string salvaged_counter_meets_renewal() {
+  EngineWorld world(3);
+  redis(world, 0, "incrby n 2; pexpire n 500");
+  world.run(20);
+  world.cut({{0}, {1, 2}});
+  redis(world, 2, "persist n");
+  world.run(kSecondTicks);
+  redis(world, 0, "incrby n 8");
+  world.run(kSecondTicks);
+  corrupt(world, 0);
+  world.start(0);
+  return expect_everywhere(world, "get n", "10");
+}
+
 // Its directory can still be imported or copied, and an absent member lacks the delete.
 inline std::string removed_member_keeps_tombstone() {
   EngineWorld world(4);
