@@ -202,8 +202,9 @@ bool confirmed(const Cli& cli, const std::string& prefix) {
 // A member accepts writes for an AP keyspace until it learns of the drop, and then deletes them.
 void await_drop(Cli& cli, const KeyspaceRule& dropped) {
   using Clock = std::chrono::steady_clock;
-  const auto deadline = Clock::now() + std::chrono::seconds(2);
   std::vector<PeerStatus> unaware = cli.members_to_ask().value_or(std::vector<PeerStatus>());
+  // A frozen member has already delayed the member list.
+  const auto deadline = Clock::now() + std::chrono::seconds(2);
   for (; !unaware.empty() && Clock::now() < deadline;
        std::this_thread::sleep_for(std::chrono::milliseconds(10))) {
     const std::vector<std::string> bodies(unaware.size(), kv_request_json(KeyspaceRequest{}));

@@ -228,6 +228,21 @@ def a_write_after_a_drop_stays(cluster):
 
 
 @cluster_case(on=AP_IN_CP)
+def a_drop_warns_only_of_a_frozen_member(cluster):
+    frozen = cluster.others(cluster.leader())[0]
+    endpoints = ",".join(node.address for node in cluster.nodes)
+    frozen.signal(signal.SIGSTOP)
+    try:
+        asked = cluster.others(frozen)[0]
+        dropped = wait_until(lambda: asked.cli("keyspace", "drop", "a/", "--confirm=a/",
+                                               "--timeout=5s", f"--endpoints={endpoints}"))
+    finally:
+        frozen.signal(signal.SIGCONT)
+    assert_equal([line.split()[1] for line in dropped.stderr.splitlines()
+                  if line.startswith("warning:")], [str(frozen)])
+
+
+@cluster_case(on=AP_IN_CP)
 def a_merge_sees_what_happened_after_the_report(cluster):
     n1, _, n3 = cluster.nodes
     run(n1, f"SET a/deleted x EX {LONG}; SET a/persisted x EX {LONG}; SET a/early x")
