@@ -229,13 +229,13 @@ def a_write_after_a_drop_stays(cluster):
 
 @cluster_case(on=AP_IN_CP)
 def a_drop_warns_only_of_a_frozen_member(cluster):
-    frozen = cluster.others(cluster.leader())[0]
-    endpoints = ",".join(node.address for node in cluster.nodes)
+    asked = cluster.leader()
+    frozen = cluster.others(asked)[0]
     frozen.signal(signal.SIGSTOP)
     try:
-        asked = cluster.others(frozen)[0]
+        wait_until(lambda: f"{frozen} is disconnected" in asked.log(since_start=True))
         dropped = wait_until(lambda: asked.cli("keyspace", "drop", "a/", "--confirm=a/",
-                                               "--timeout=5s", f"--endpoints={endpoints}"))
+                                               "--timeout=5s"))
     finally:
         frozen.signal(signal.SIGCONT)
     assert_equal([line.split()[1] for line in dropped.stderr.splitlines()
