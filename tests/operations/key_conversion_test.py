@@ -176,16 +176,37 @@ def the_conversion_outlasts_kills(groups):
         verify(cluster, model, bulk)
 
 
-@case(["n3", "n1"], GROUPS, sample=lambda name, groups: (name, groups) == ("n3", "shared"))
-def both_sides_of_a_partition_convert(name, groups):
+def slow_down(node, until):
+    """Runs the node only in short slices, so that its conversion lasts."""
+    while not until():
+        node.signal(signal.SIGSTOP)
+        time.sleep(0.05)
+        node.signal(signal.SIGCONT)
+        time.sleep(0.002)
+
+
+def isolate_converting_node(cluster, node):
+    """Returns False if the node completed its conversion before the partition."""
+    def isolate():
+        wait_logged("conversion_started", *cluster.nodes)
+        cluster.partition(node)
+        return logged(node, "conversion_complete") < AP_STORES
+
+    wait_logged("conversion_started", node)
+    with ThreadPoolExecutor(1) as pool:
+        isolation = pool.submit(isolate)
+        slow_down(node, isolation.done)
+        return isolation.result()
+
+
+def converts_during_a_partition(name, groups):
+    """Returns False if the conversion ended before the partition began."""
     with Cluster.of(*PLACEMENTS, start=False) as cluster:
         model, bulk = open_fixture(cluster, GROUPS[groups])
         n1, _, n3 = cluster.nodes
-        isolated = n1 if name == "n1" else n3
         cluster.start(wait=False)
-        wait_logged("conversion_started", *cluster.nodes)
-        cluster.partition(isolated)
-        assert logged(isolated, "conversion_complete") < AP_STORES, "the partition came too late"
+        if not isolate_converting_node(cluster, n1 if name == "n1" else n3):
+            return False
 
         # Rule 4: the delete spares the write that it has not seen.
         for placement in PLACEMENTS:
@@ -209,17 +230,20 @@ def both_sides_of_a_partition_convert(name, groups):
         assert n1.status()["digest"] != n3.status()["digest"]
         cluster.heal()
         verify(cluster, model, bulk)
+        return True
+
+
+@case(["n3", "n1"], GROUPS, sample=lambda name, groups: (name, groups) == ("n3", "shared"))
+def both_sides_of_a_partition_convert(name, groups):
+    attempts = (converts_during_a_partition(name, groups) for _ in range(5))
+    assert any(attempts), "each partition came too late"
 
 
 def back_up_slowed_node(node):
-    """A backup waits up to 2 s for the conversion, so the node runs only in short slices."""
+    """A backup waits up to 2 s for the conversion."""
     with ThreadPoolExecutor(1) as pool:
         backup = pool.submit(node.cli, "backup", "backup")
-        while not backup.done() and not logged(node, "backup_begun"):
-            node.signal(signal.SIGSTOP)
-            time.sleep(0.05)
-            node.signal(signal.SIGCONT)
-            time.sleep(0.002)
+        slow_down(node, lambda: backup.done() or logged(node, "backup_begun"))
         backup.result()
 
 
