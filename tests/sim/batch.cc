@@ -12,6 +12,7 @@
 
 #include "core/util/trace.h"
 #include "tests/sim/cluster.h"
+#include "tests/sim/data_trace.h"
 #include "tests/sim/mutants.h"
 
 namespace capstan::sim {
@@ -254,6 +255,7 @@ Verdict run_seed(Mode mode, std::uint64_t seed, Counters& counters, bool print_n
 
 int run_batch(const BatchOptions& options) {
   set_trace_level(options.trace ? Level::kDebug : Level::kOff);
+  if (options.keys) DataTrace::select(*options.keys);
   if (!options.mutant.empty() && !plant(options.mode, options.mutant)) {
     std::fprintf(stderr, "sim: no planted bug called %s in this build\n", options.mutant.c_str());
     return 2;

@@ -2,6 +2,7 @@
 #pragma once
 
 #include <cstdint>
+#include <optional>
 #include <string>
 
 #include "core/util/types.h"
@@ -15,6 +16,7 @@ struct BatchOptions {
   std::uint64_t count = 1;
   int jobs = 1;
   bool trace = false;  // print every note
+  std::optional<std::string> keys;  // print the changes of the AP keys that contain this
   bool twice = false;  // run each seed twice and compare the hashes
   std::string mutant;  // its number or name
   Overrides overrides;

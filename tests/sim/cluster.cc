@@ -3,6 +3,7 @@
 #include <utility>
 
 #include "core/util/hash.h"
+#include "tests/sim/data_trace.h"
 #include "tests/sim/lifecycle_oracle.h"
 #include "tests/sim/readiness_oracle.h"
 
@@ -25,7 +26,9 @@ Cluster::Cluster(std::uint64_t seed, Options drawn, Counters& counts, Hooks hook
   // Each node gets a copy of the hooks, and these oracles compare the nodes.
   const auto readiness = std::make_shared<ReadinessOracle>(*this);
   const auto lifecycle = std::make_shared<LifecycleOracle>(*this);
-  hooks.turned = [this, then = hooks.turned, readiness, lifecycle](int node) {
+  const auto data = std::make_shared<DataTrace>();
+  hooks.turned = [this, then = hooks.turned, readiness, lifecycle, data](int node) {
+    data->turned(nodes.at(node), world.now());
     readiness->turned(node);
     faults->node_turned(node);
     lifecycle->turned(node);

@@ -3,6 +3,7 @@
 //   sim --mode=cp --seed=17            one schedule; prints its trace hash
 //   sim --mode=ap --seed=1 --count=20000 --jobs=2
 //   sim --mode=cp --seed=17 --trace    prints every note of the run
+//   sim --mode=ap --seed=17 --keys=k1  prints each change of the keys whose names contain k1
 //   sim --mode=ap --with=wipe,members --without=clock    overrides drawn options
 //   sim_planted --mode=cp --mutant=8 --count=2000    planted bug number 8
 //
@@ -30,7 +31,8 @@ bool take(std::string_view arg, std::string_view name, std::string& value) {
 int usage(const char* why) {
   std::fprintf(stderr,
                "sim: %s\nusage: sim --mode=cp|ap [--seed=N] [--count=M] [--jobs=J] [--trace] "
-               "[--mutant=NAME] [--twice] [--with=OPTION,...] [--without=OPTION,...]\n",
+               "[--keys=TEXT] [--mutant=NAME] [--twice] [--with=OPTION,...] "
+               "[--without=OPTION,...]\n",
                why);
   return 2;
 }
@@ -51,6 +53,8 @@ int main(int argc, char** argv) {
       options.count = std::strtoull(value.c_str(), nullptr, 10);
     } else if (take(arg, "--jobs", value)) {
       options.jobs = std::atoi(value.c_str());
+    } else if (take(arg, "--keys", value)) {
+      options.keys = value;
     } else if (take(arg, "--mutant", value)) {
       options.mutant = value;
     } else if (take(arg, "--with", value) || take(arg, "--without", value)) {
