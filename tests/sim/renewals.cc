@@ -172,7 +172,10 @@ void Renewals::note_reply(Key& key, const Step& step, const Reply& reply) {
   if (reply.outcome == Outcome::kFailed) return;
   const bool is_late = key.first_write && step.start > key.last_deadline;
   key.has_lapsed = key.has_lapsed || is_late;
-  if (!key.first_write) key.first_write = step;
+  if (!key.first_write) {
+    key.first_write = step;
+    key.is_first_write_stored = is_acknowledged(reply);
+  }
   if (step.reuse == Reuse::kAdds) key.reused.push_back({step});
   bool renews = step.ttl > 0, is_unaware = true;
   if (is_acknowledged(reply)) {
@@ -212,8 +215,16 @@ std::string Renewals::check(const Key& key, const Step& read, const Elements& fo
   cluster_.counters.add("expired keys checked");
   const Faults& faults = *cluster_.faults;
   const Step& first = *key.first_write;
-  // The element can return without its TTL if only a lost or corrupted disk held the write.
-  if (found.contains(*first.element) && !faults.may_have_altered(first.node, first.start)) {
+  // The element can return without its TTL if only a lost or corrupted disk held the write. That
+  // disk is a peer's if the origin crashed before it stored the write.
+  const auto is_corrupted = [&](const auto& node) {
+    return faults.log().held_since(node->number(), Effect::kCorrupt, first.start);
+  };
+  const bool may_be_salvaged = !key.is_first_write_stored &&
+                               faults.log().held_since(first.node, Effect::kDown, first.start) &&
+                               std::ranges::any_of(cluster_.nodes, is_corrupted);
+  if (found.contains(*first.element) && !faults.may_have_altered(first.node, first.start) &&
+      !may_be_salvaged) {
     return cluster_.node(read.node).name() + " shows an element that has expired";
   }
   if (!has_converged) return "";

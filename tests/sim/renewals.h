@@ -110,6 +110,7 @@ class Renewals {
     bool is_checked = false;
     int elements = 0;
     std::optional<Step> first_write = {};
+    bool is_first_write_stored = false;
     Micros last_deadline = 0;             // no TTL of the key ends later
     bool has_lapsed = false;              // every deadline had passed at some time
     std::vector<Step> later_writes = {};  // acknowledged, and begun after `last_deadline`
