@@ -242,6 +242,10 @@ std::vector<KeyTtl> RowKey::ttls(const Writes& writes, Survey& survey) const {
       held.add(span);
     }
     if (time.fits_any_content() && content()) held.add(span_of(content()));
+    // Such a TTL holds what this replica has, and another replica can have less.
+    const bool names_writes = time.seen || (time.content && !is_element(key_));
+    survey.is_pending |= (!names_writes || (time.fits_any_content() && content())) &&
+                         !key_mutants::ttl_without_context_unpublished;
     if (!key_mutants::converted_ttl_holds_nothing) ttl.held = writes.without_hidden(held);
     all.push_back(std::move(ttl));
   }

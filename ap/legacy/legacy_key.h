@@ -10,8 +10,9 @@
 //     a retired generation                     nothing
 //     a lease                                  a cell for its last grant, beside concurrent ones
 //
-// The last five make the key pending. Two replicas can have different results for a pending key
-// although they have the same writes (ap/replica/conversion.h).
+// The last five make the key pending, and so does an expiry time that does not name the writes that
+// it holds. Two replicas can have different results for a pending key although they have the same
+// writes (ap/replica/conversion.h).
 //
 // Invariants: a register without its value is never visible. If no replica finds a key pending,
 // the result for later rows is later in the order of the key's join.

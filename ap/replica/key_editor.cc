@@ -39,6 +39,12 @@ Dot KeyEditor::wrote(const KeyObserver::Step& step, std::size_t value_bytes) {
   return write_->tag.dot;
 }
 
+// Until its conversion, the same actor has counted by the sequence of its dots.
+std::int64_t KeyEditor::next_insert() {
+  const auto written = static_cast<std::int64_t>(causal_.head().value);
+  return inserts_ = std::max(inserts_, key_mutants::list_counter_restarts ? 0 : written) + 1;
+}
+
 void KeyEditor::finish() {
   if (!write_) return;
   KeyState delta;

@@ -68,8 +68,8 @@ class KeyEditor {
   KeyObserver* observer() const {
     return writer_.in_trial() || journal_.replaying() ? nullptr : options_.key_observer;
   }
-  // Rises with each call, for the positions of a list.
-  std::int64_t next_insert() { return ++inserts_; }
+  // The counter for a position in a list (crdt/sequence.h). It rises with each call.
+  std::int64_t next_insert();
 
  private:
   struct Write {

@@ -54,6 +54,39 @@ inline std::string older_element_survives_expiry() {
   return expect_everywhere(world, "smembers s", "a b");
 }
 
+// Node 0 keeps its actor. If it reused the positions of its rows, the pops on node 2 would take
+// new elements.
+inline std::string list_grows_after_conversion() {
+  RowWorld world;
+  redis(world, 0, "rpush l a b c d e f g h i j");
+  world.run(kSecondTicks);
+  world.upgrade(kSecondTicks);
+  world.cut({{0, 1}, {2}});
+  redis(world, 0, "lpop l 10; rpush l 1 2");
+  world.run(5);
+  redis(world, 2, "lpop l 10");
+  return expect_everywhere(world, "lrange l 0 -1", "1 2");
+}
+
+// A TTL of cluster version 1 does not name the writes that it holds. Nodes 1 and 3 convert the TTL
+// of node 0 with the element of node 2. The two writers meet only after that element has expired.
+inline std::string ttl_of_version_1_is_converted() {
+  const KeyLayout layout;
+  EngineWorld world(4, Durability::kSync, SIZE_MAX, ClusterVersion::k1);
+  world.run(kSecondTicks);
+  world.cut({{0, 3}, {1, 2}});
+  redis(world, 2, "sadd s late; expire s 6");
+  redis(world, 0, "sadd s kept; expire s 3600");
+  world.run(kSecondTicks);
+  world.cut({{0}, {2}, {1, 3}});
+  world.run(2 * kSecondTicks);
+  world.cluster_version = ClusterVersion::k5;
+  world.run(6 * kSecondTicks);
+  world.cut({{0, 2}, {1, 3}});
+  world.run(2 * kSecondTicks);
+  return expect_everywhere(world, "smembers s", "kept late");
+}
+
 inline std::string unreplicated_rows_are_converted() {
   RowWorld world;
   redis(world, 0, "sadd s old gone; hset h f 1; expire h 3600");

@@ -150,8 +150,8 @@ TEST_CASE("conversion: directed histories end as the rules of expiry say") {
        {marks_meet_renewal_after_conversion, unreplicated_rows_are_converted, seal_is_converted,
         deferred_delete_is_converted, edit_meets_renewal_after_conversion,
         second_grant_is_converted, replicas_convert_differently, sync_meets_conversion,
-        new_disk_meets_publication, older_element_survives_expiry,
-        grant_meets_converted_revocation}) {
+        new_disk_meets_publication, older_element_survives_expiry, grant_meets_converted_revocation,
+        list_grows_after_conversion, ttl_of_version_1_is_converted}) {
     CHECK(scenario() == "");
   }
 }
