@@ -86,7 +86,7 @@ void Replica::tick() {
   if (cluster_version() >= ClusterVersion::k4 && !client_.paused()) conflicts_.tick();
   const bool collects = ticks_ % kCollectTicks == 0 || cells_.tombstones() > kTombstoneBacklog;
   if (collects && !server_.serves_full_sync() && !lacks_member_list(peers_, options_.member)) {
-    stability_.collect(withholds_writes() || !excluded_.empty());
+    stability_.collect(withholds_writes() || !excluded_.empty(), server_.held_by_requesters());
   }
   if (stores_keys() && !keys_.has_rows()) cells_.spill_index(options_.index_bytes_max);
   if (ticks_ % kListRetiredTicks == 0) stability_.list_retired();
@@ -383,6 +383,7 @@ bool Replica::receive(MemberId from, const Beat& beat) {
   peers_.record(from, beat);
   pusher_.acknowledge(from, beat.vector.of(actor()));
   stability_.add_claim(from, peer->claim);
+  server_.note_heartbeat(from, beat.vector);
   // Two replicas can owe different answers.
   if (beat.vector == vector() && beat.ahead_hash == ahead_hash() && !owes_writes() &&
       !wants_keys() && peers_.note_digest(from, beat.digest != digest())) {

@@ -84,7 +84,7 @@ ExpiryContext Stability::context_of(const VersionVector& seen) const {
   return ExpiryContext::of(seen, causal_.joined_vector(), trimmed_);
 }
 
-void Stability::collect(bool salvaging) {
+void Stability::collect(bool salvaging, const std::optional<VersionVector>& limit) {
   CAPSTAN_ASSERT(claims_.size() == peers_.all().size());
   for (auto& [peer, claims] : claims_) settle_candidates(claims);
   // A rebuilt replica compares its salvaged cells with the others' values and tombstones.
@@ -93,6 +93,7 @@ void Stability::collect(bool salvaging) {
   if (salvaging || std::ranges::any_of(claims_, salvages)) return;
   // A peer may have raised the horizon further, but only what is known here to be stable can go.
   collectable_ = stable();
+  if (limit) collectable_.meet(*limit);
   const Stamp latest = cells_.collect(collectable_);
   trimmed_.join(collectable_);
   raise_forgotten(latest);

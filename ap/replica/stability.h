@@ -47,8 +47,8 @@ class Stability {
   Micros complete_until() const;
   // The compact form of `seen`, to be stored with a key.
   ExpiryContext context_of(const VersionVector& seen) const;
-  // Garbage-collects stable tombstones. `salvaging`: see Rebuild::has_salvage().
-  void collect(bool salvaging);
+  // Garbage-collects stable tombstones, up to `limit`. `salvaging`: see Rebuild::has_salvage().
+  void collect(bool salvaging, const std::optional<VersionVector>& limit = {});
   // What the last call of collect() has found stable. It is empty if garbage had to stay.
   const VersionVector& collectable() const { return collectable_; }
   // Takes the timestamp of a register that was collected within collectable().

@@ -46,6 +46,23 @@ bool SyncServer::serves_full_sync() const {
   return std::ranges::any_of(sessions_, [](const auto& at) { return at.second.request.full; });
 }
 
+std::optional<VersionVector> SyncServer::held_by_requesters() const {
+  std::optional<VersionVector> held;
+  for (const auto& [peer, session] : sessions_) {
+    if (!session.offered || mutants::index_trimmed_during_sync) continue;
+    if (!held) held = session.request.vector;
+    held->meet(session.request.vector);
+  }
+  return held;
+}
+
+void SyncServer::note_heartbeat(MemberId from, const VersionVector& vector) {
+  const auto at = sessions_.find(from);
+  if (at == sessions_.end() || mutants::abandoned_sync_holds_index) return;
+  std::optional<VersionVector>& offered = at->second.offered;
+  if (offered && vector.covers(*offered)) offered.reset();
+}
+
 bool SyncServer::receive(MemberId from, const SyncRequest& request) {
   using Why = SyncRefused::Why;
   options_.cancel(from, StreamKind::kSyncReplies);  // the requester has left its last session
@@ -67,6 +84,7 @@ bool SyncServer::receive(MemberId from, const SyncRequest& request) {
   std::shared_ptr<KeyListing> listing = std::move(session.listing);
   session = Session();
   session.request = request;
+  session.offered = causal_.vector();
   session.run = static_cast<std::uint32_t>(rng_.next());
   session.credit = kCredit;
   session.timer.progressed(time_at(ticks_));
@@ -226,6 +244,12 @@ void SyncServer::take_snapshot(Session& session) {
 
 // A session that waits sends no keep-alive, so its requester soon tries another peer.
 void SyncServer::serve(MemberId to, Session& session) {
+  if (!session.request.full && !session.offered && !mutants::sync_outlives_index &&
+      !session.request.vector.covers(stability_.trimmed())) {
+    journal_.send_sync(to, SyncRefused{session.request.session, SyncRefused::Why::kUnknownSession});
+    sessions_.erase(to);
+    return;
+  }
   session.waits_for_publication =
       !session.snapshot && (keys_.has_unpublished_keys() ||
                             (stage_.is_publishing() && !mutants::serves_during_publication));

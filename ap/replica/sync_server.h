@@ -25,6 +25,7 @@
 #include <deque>
 #include <map>
 #include <memory>
+#include <optional>
 #include <string>
 #include <vector>
 
@@ -63,11 +64,19 @@ class SyncServer {
   void remove_peer(MemberId peer);
   // A full sync relies on the change index from its start, so no tombstone may be collected.
   bool serves_full_sync() const;
+  // Any other sync needs the entries that its requester lacks. They can look stable, if the
+  // requester has lost those writes and its heartbeat is late. These are the writes that may leave
+  // the index, or nullopt for all.
+  std::optional<VersionVector> held_by_requesters() const;
+  // A requester that reports all it has asked for has probably left its session. The session then
+  // needs no entries, and ends when one of them leaves.
+  void note_heartbeat(MemberId from, const VersionVector& vector);
 
  private:
   enum class Comparison : std::uint8_t { kNone, kRunning, kDone };
   struct Session {
     SyncRequest request;
+    std::optional<VersionVector> offered;  // our vector at the request, until it is reported
     std::uint32_t run = 0, next_number = 0;
     std::uint16_t next_bucket = 0;
     bool in_bucket = false;  // `keys` belong to next_bucket, which is partly sent

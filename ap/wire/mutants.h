@@ -51,6 +51,9 @@ CAPSTAN_AP_MUTANT(sync_reads_live);            // I10 the slices of a sync show 
 CAPSTAN_AP_MUTANT(slices_unstaged);            // I10 each slice is visible on arrival
 CAPSTAN_AP_MUTANT(any_server_continues);       // I10 a server that lacks staged writes continues
 CAPSTAN_AP_MUTANT(stage_outlives_tombstone);   // I10 so does one that has collected their deletes
+CAPSTAN_AP_MUTANT(index_trimmed_during_sync);  // I8  a served sync loses its index entries
+CAPSTAN_AP_MUTANT(sync_outlives_index);        // I8  it continues without them
+CAPSTAN_AP_MUTANT(abandoned_sync_holds_index); // I7  it delays the collection until its timeout
 CAPSTAN_AP_MUTANT(publish_before_checkpoint);  // I10 a crash can lose the rest of a publication
 CAPSTAN_AP_MUTANT(surviving_write_discarded);  // I9  a write that survived all deletes is stale
 CAPSTAN_AP_MUTANT(stable_write_discarded);     // I9  so is a write that all members once had

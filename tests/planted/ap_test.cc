@@ -86,6 +86,9 @@ TEST_CASE("mutants: every broken rule of the replica is caught") {
   const std::pair<bool*, std::string (*)()> directed[] = {
       {&mutants::gc_ack_only, late_write_meets_tombstone},
       {&mutants::no_horizon, old_copy_returns},
+      {&mutants::index_trimmed_during_sync, [] { return writes_become_stable_during_sync(false); }},
+      {&mutants::sync_outlives_index, [] { return writes_become_stable_during_sync(true); }},
+      {&mutants::abandoned_sync_holds_index, requester_leaves_sync},
       {&mutants::surviving_write_discarded, refilled_replica_gets_old_write},
       {&mutants::outlived_return, [] { return old_value_meets_forgotten_delete(true); }},
       {&mutants::outlived_return, [] { return old_value_meets_forgotten_delete(false); }},

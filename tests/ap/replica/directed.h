@@ -74,6 +74,62 @@ inline std::string old_copy_returns() {
   return s.check_end();
 }
 
+// Returns whether A has got a request of C.
+inline bool begin_sync(Schedule& s) {
+  const std::uint64_t syncs = s.counts().syncs;
+  for (int round = 0; round < 20 && s.counts().syncs == syncs; ++round) {
+    deliver_beat(s, 0, 2);
+    s.tick(2, 12);
+    s.deliver(2, 0);
+  }
+  return s.counts().syncs > syncs;
+}
+
+// C asks A for some deletes, and then gets their delayed pushes.
+inline std::string requester_leaves_sync() {
+  Schedule s({.nodes = 3});
+  s.heal();
+  for (const std::string& key : Schedule::keys()) s.write(0, key, std::nullopt);
+  s.deliver(0, 1);
+  s.hold(0, 2);
+  if (!begin_sync(s)) return "no sync has begun";
+  s.drop(0, 2);
+  s.release();
+  s.deliver(0, 2);
+  s.drop(2, 0);
+  for (const std::size_t from : {1u, 2u}) deliver_beat(s, from, 0);
+  s.tick(0, 5);
+  return s.replica(0).tombstones() == 0 ? "" : "the session delays the collection";
+}
+
+// C loses writes that it has confirmed, and asks A for them. A finds them stable during the sync,
+// by an old heartbeat of C. `is_late`: that heartbeat arrives after the request.
+inline std::string writes_become_stable_during_sync(bool is_late) {
+  Schedule s({.nodes = 3, .wipes = true});
+  s.heal();
+  s.back_up(2);
+  for (const std::string& key : Schedule::keys()) s.write(0, key, "v");
+  for (const std::size_t to : {1u, 2u}) {
+    s.deliver(0, to);
+    s.beat(to, 0);
+    is_late && to == 2 ? s.hold(to, 0) : s.deliver(to, 0);
+  }
+  s.restore(2);
+  if (!begin_sync(s)) return "no sync has begun";
+  s.release();
+  s.deliver(2, 0);
+  s.tick(0, 5);
+  for (std::size_t slice = 0; slice < 2 * Schedule::keys().size(); ++slice) {
+    s.deliver(0, 2);
+    s.deliver(2, 0);
+  }
+  s.heal();
+  for (const std::string& key : Schedule::keys()) {
+    if (s.value(2, key) != "v") return "the sync has omitted a write";
+  }
+  return s.check_end();
+}
+
 // All know A's past lives by name. B replaces what one of them wrote, and says no more than the
 // name of what it had seen of them.
 inline std::string write_replaces_that_of_past_life() {

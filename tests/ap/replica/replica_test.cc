@@ -69,6 +69,9 @@ TEST_CASE("replica: a disk put back from an old copy does not bring back what wa
   CHECK(old_value_meets_forgotten_delete(true) == "");
   CHECK(old_value_meets_forgotten_delete(false) == "");
   CHECK(old_copy_returns() == "");
+  CHECK(writes_become_stable_during_sync(false) == "");
+  CHECK(writes_become_stable_during_sync(true) == "");
+  CHECK(requester_leaves_sync() == "");
   CHECK(old_addition_meets_forgotten_reset(true) == "");
   CHECK(old_addition_meets_forgotten_reset(false) == "");
   CHECK(old_count_returns(false) == "");
