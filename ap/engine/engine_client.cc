@@ -369,11 +369,11 @@ bool Engine::State::reads_staged_rows(const RequestBody& body) {
     current &= replica.is_current(bounds) && replica.is_converted(bounds);
   };
   const auto check_key = [&](ByteView key) { check(KeyBounds(KeyRange{std::string(key), {}})); };
-  check_key(SyncStage::kUsersKey);
+  check_key(StagedKeys::kUsersKey);
   const std::optional<KeyBounds> page =
       replica.is_publishing() ? scan_page_bounds(*rules, body) : std::nullopt;
   page ? check(*page) : each_named_range(body, check);
-  if (uses_lease(body)) check_key(SyncStage::kLeasesKey);
+  if (uses_lease(body)) check_key(StagedKeys::kLeasesKey);
   if (uses_unnamed_keys(body)) check(KeyBounds::between({}, {}));
   return !current;
 }

@@ -25,6 +25,7 @@ CAPSTAN_KEY_MUTANT(hidden_register_hides_key);
 CAPSTAN_KEY_MUTANT(new_head_unannounced);
 CAPSTAN_KEY_MUTANT(stored_changes_unsent);
 CAPSTAN_KEY_MUTANT(stored_changes_trimmed_whole);
+CAPSTAN_KEY_MUTANT(filtered_key_current);
 CAPSTAN_KEY_MUTANT(collected_by_sender_unlisted);
 CAPSTAN_KEY_MUTANT(hidden_delete_unlisted);
 CAPSTAN_KEY_MUTANT(removed_member_collects);

@@ -12,14 +12,11 @@
 #include <vector>
 
 #include "ap/replica/saved_state.h"
-#include "ap/replica/user_rows.h"
 #include "ap/wire/mutants.h"
 #include "ap/wire/packed.h"
 #include "core/util/check.h"
 #include "core/util/coding.h"
 #include "core/util/sliced_task.h"
-#include "datatypes/element.h"
-#include "datatypes/expiry.h"
 
 namespace capstan::ap {
 namespace {
@@ -27,12 +24,6 @@ namespace {
 constexpr std::uint8_t kStageFormat = 1;
 
 Bucket bucket_of_piece(const SyncSlice& piece) { return static_cast<Bucket>(piece.first_bucket); }
-
-std::string index_key(const std::string& row) {
-  if (is_element(row) && is_about_users(row)) return std::string(SyncStage::kUsersKey);
-  std::string key = key_of_row(row);
-  return key.empty() || is_element(key) ? std::string(SyncStage::kLeasesKey) : key;
-}
 
 // A server of release 0.2.0 repeats a cell that changes between the parts of its bucket.
 void keep_latest_copies(std::vector<CellState>& cells) {
@@ -121,7 +112,7 @@ void SyncStage::load() {
 void SyncStage::index_keys(const SyncSlice& piece) {
   for (const CellState& cell : piece.cells) {
     SlicedTask::count_work();
-    keys_.emplace(index_key(cell.key), bucket_of_piece(piece));
+    keys_.add(cell.key, bucket_of_piece(piece));
   }
 }
 
@@ -134,7 +125,6 @@ void SyncStage::clear() {
   full_ = has_waiter_ = false;
   held_ = trimmed_ = {};
   keys_.clear();
-  merged_keys_.clear();
   small_reads_ = large_reads_ = {};
   listing_.reset();
   last_ = SyncSlice();
@@ -283,11 +273,7 @@ void SyncStage::checkpoint_begins() {
 bool SyncStage::is_current(const KeyBounds& bounds) {
   constexpr std::size_t kSmallReadMax = 16;  // a larger read would delay the small ones
   if (!is_publishing() || mutants::reads_during_publication) return true;
-  std::vector<Bucket> buckets;
-  for (auto at = keys_.lower_bound({bounds.from, 0});
-       at != keys_.end() && bounds.contains(at->first) && buckets.size() <= kSmallReadMax; ++at) {
-    buckets.push_back(at->second);
-  }
+  const std::vector<Bucket> buckets = keys_.buckets_of(bounds, kSmallReadMax + 1);
   // A large read names its next buckets when it is retried.
   const bool is_large = full_ || buckets.size() > kSmallReadMax;
   has_waiter_ = has_waiter_ || is_large;
@@ -371,7 +357,7 @@ std::size_t SyncStage::merge_bucket(Bucket bucket) {
     part.trimmed = trimmed_;
     for (const CellState& cell : part.cells) {
       bytes += bytes_of(cell);
-      if (!keys_.empty() && !is_key_part) merged_keys_[bucket].push_back(index_key(cell.key));
+      if (!keys_.empty() && !is_key_part) keys_.merged(cell.key, bucket);
     }
     if (is_key_part) {
       applier_.merge_key_part(part, progress);
@@ -380,10 +366,7 @@ std::size_t SyncStage::merge_bucket(Bucket bucket) {
     }
   }
   CAPSTAN_ASSERT(parts.empty());
-  if (pieces_.empty(bucket)) {
-    for (std::string& key : merged_keys_[bucket]) keys_.erase({std::move(key), bucket});
-    merged_keys_.erase(bucket);
-  }
+  if (pieces_.empty(bucket)) keys_.finish(bucket);
   return bytes;
 }
 

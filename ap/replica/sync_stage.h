@@ -17,11 +17,7 @@
 // Invariants: no bucket is merged before the checkpoint. The pieces of a bucket are merged in the
 // order of their arrival, and none of its staged keys is current before the last one. Merging a
 // piece again after a crash changes nothing.
-//
-// Memory: one index entry for each staged key and bucket, until the bucket is merged.
 #pragma once
-
-#include <absl/container/btree_set.h>
 
 #include <bitset>
 #include <cstddef>
@@ -34,6 +30,7 @@
 #include <vector>
 
 #include "ap/replica/remote_applier.h"
+#include "ap/replica/staged_keys.h"
 #include "ap/replica/staged_pieces.h"
 #include "core/api/key_range.h"
 
@@ -41,9 +38,6 @@ namespace capstan::ap {
 
 class SyncStage {
  public:
-  // The index names the rows of users and roles, and those of leases, by these keys.
-  static constexpr ByteView kUsersKey{}, kLeasesKey{"\0", 1};
-
   SyncStage(const ReplicaOptions& options, Table& table, Journal& journal, CausalState& causal,
             CellStore& cells, PartialMerges& partial, RemoteApplier& applier)
       : options_(options),
@@ -143,8 +137,7 @@ class SyncStage {
 
   VersionVector promised_;
   StagedPieces pieces_{table_};
-  absl::btree_set<std::pair<std::string, Bucket>> keys_;    // empty if full_
-  std::map<Bucket, std::vector<std::string>> merged_keys_;  // of keys_, while pieces remain
+  StagedKeys keys_{8 * options_.index_bytes_max};  // empty if full_
   BucketQueue small_reads_, large_reads_;
   bool has_waiter_ = false;              // a request that needs many buckets
   std::shared_ptr<KeyListing> listing_;  // the local keys, if full_

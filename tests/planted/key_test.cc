@@ -96,6 +96,7 @@ TEST_CASE("mutants: every broken rule of an engine that stores keys is caught") 
       {&stored_changes_unsent, [] { return ap::test::absent_member_reads_stored_changes(true); }},
       {&stored_changes_trimmed_whole,
        [] { return ap::test::absent_member_reads_stored_changes(false); }},
+      {&filtered_key_current, ap::test::reads_follow_large_sync},
       {&collected_by_sender_unlisted, ap::test::ledger_keeps_dropped_writes},
       {&hidden_delete_unlisted, ap::test::ledger_keeps_dropped_writes},
       {&removed_member_collects, ap::test::removed_member_keeps_tombstone},

@@ -83,7 +83,7 @@ const Library kLibraries[] = {
     {R"((capnp|kj)/.*|.*\.capnp\.h)", R"(net/peer/codec_.*)"},
     {R"(lmdb\.h)", R"(core/storage/lmdb_((base|records|space)\.cc|(records|txn)\.h))"},
     {R"(xxhash\.h)", R"(core/util/hash(_avx2)?\.cc)"},
-    {R"(absl/.*)", R"(ap/replica/(change_index|sync_stage)\.h)"},
+    {R"(absl/.*)", R"(ap/replica/(change_index|staged_keys)\.h)"},
     {R"(spdlog/.*|fmt/.*)", R"(core/util/trace\.cc)"},
     {R"(nghttp2/.*|google/protobuf/.*|.*\.pb\.h)",
      R"(net/\w+/grpc_.*|node/server/etcd_records\.cc)"},

@@ -257,6 +257,10 @@ TEST_CASE_FIXTURE(KeyLayout, "ap keys: a sync reads the change index from the ta
     CHECK(absent_member_reads_stored_changes(restarts) == "");
 }
 
+TEST_CASE_FIXTURE(KeyLayout, "ap keys: a sync that exceeds its index becomes visible at once") {
+  CHECK(reads_follow_large_sync() == "");
+}
+
 TEST_CASE_FIXTURE(KeyLayout, "ap keys: a salvage keeps a PERSIST, and the writes of peers") {
   CHECK(salvaged_persist_meets_salvaged_ttl() == "");
   CHECK(salvaged_ttl_meets_later_field() == "");

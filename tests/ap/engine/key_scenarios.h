@@ -86,6 +86,33 @@ inline std::string absent_member_reads_stored_changes(bool restarts) {
   return redis(world, 1, "get second") == "v" ? "" : "the sync has omitted a write";
 }
 
+// The index of node 2 has no room for the keys of a sync. Its clients must still see the sync at
+// once.
+inline std::string reads_follow_large_sync() {
+  constexpr int kKeys = 200;
+  EngineWorld world(3);
+  world.change_index_bytes = 0;
+  world.sync_slice_bytes = 1;
+  for (std::size_t node = 0; node < 3; ++node) {
+    world.stop(node);
+    world.start(node);
+  }
+  world.run(kSecondTicks);
+  world.cut({{0, 1}, {2}});
+  std::string all = "exists";
+  for (int key = 0; key < kKeys; ++key) {
+    redis(world, 0, "set k" + std::to_string(key) + " v");
+    all += " k" + std::to_string(key);
+  }
+  world.run(kSecondTicks);
+  world.heal();
+  for (int tick = 0; tick < 30 * kSecondTicks; ++tick, world.run(1)) {
+    const std::string found = redis(world, 2, all);
+    if (found != "0") return found == std::to_string(kKeys) ? "" : "a read shows a part of a sync";
+  }
+  return "the sync has not ended";
+}
+
 // Node 0 learns of an attached key after its last keep-alive, and extends it. Node 1 then expires
 // the lease.
 inline std::string keep_alive_follows_extended_key() {
