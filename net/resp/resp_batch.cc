@@ -90,7 +90,13 @@ bool RespSession::Batch::select() {
   command_ = *row_->borrowed;
   command_.args = args;
   plan_.reset();
-  if (command_.kind == kData ? command_.data == nullptr : args.size() > 3) {
+  const bool is_planned = command_.kind == kData ? command_.data == nullptr : args.size() > 3;
+  const bool sets_ttl =
+      command_.kind == kPut || (row_->plan == plan_moment && row_->kind == Kind::kWrite);
+  if (is_planned && sets_ttl && !session_.database().may_translate(args)) {
+    if (!translate_ttl_write(row_->name, args, ttl_write_)) return false;
+    command_ = {kData, ttl_write_.args, find_data_command(ttl_write_.args[0])};
+  } else if (is_planned) {
     Planned plan = session_.plan_of(*row_, args);
     if (!plan || plan->ask.success.size() != 1) return false;
     const auto* data = std::get_if<DataRequest>(&plan_.emplace(*std::move(plan)).ask.success[0].op);

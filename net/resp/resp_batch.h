@@ -13,6 +13,7 @@
 
 #include "core/api/command_batch.h"
 #include "net/resp/resp_session.h"
+#include "net/resp/resp_ttl.h"
 
 namespace capstan::net {
 
@@ -57,6 +58,7 @@ class RespSession::Batch final : public CommandBatch {
   // The command's arguments, unless they are those of the request.
   RespArgs arguments_;
   std::string key_;
+  TtlWrite ttl_write_;
   std::optional<RespPlan> plan_;
   std::string strings_;  // encoded, for the array of the command's reply
   std::size_t string_count_ = 0;

@@ -23,6 +23,7 @@
 #include "net/resp/resp_session.h"
 #include "net/resp/resp_sets.h"
 #include "net/resp/resp_streams.h"
+#include "net/resp/resp_ttl.h"
 #include "net/service/json_text.h"
 
 namespace capstan::net {

@@ -17,10 +17,6 @@ void write_result(RespWriter& out, const DataResult& result, const DataCommand& 
 Planned plan_flag(const RespArgs& args);  // FLAG.GET
 Planned plan_zpop(const RespArgs& args);  // ZPOPMIN and ZPOPMAX
 
-// Those on keys that end by themselves, and SET with options. Clients speak of seconds,
-// milliseconds and of moments on the wall clock, the store of milliseconds from now.
-Planned plan_moment(const RespArgs& args);
-
 void begin_array(RespWriter& out, std::size_t items, DataCommand::Shape shape);
 
 }  // namespace capstan::net
