@@ -91,7 +91,9 @@ capstan_library(capstan_cp capstan_engine)
 capstan_unit(capstan_cp all FILES cp/*.cc)
 
 capstan_library(capstan_ap capstan_engine absl::btree)
-capstan_unit(capstan_ap key FILES ap/key/*.cc)
+capstan_unit(capstan_ap key FILES ap/key/*.cc ap/wire/key_codec.cc ap/replica/key_edit*.cc
+  ap/replica/key_ledger.cc ap/replica/key_merger.cc ap/replica/key_store.cc ap/engine/key_data.cc
+  OPTIONS $<$<CONFIG:Release>:-O3>)
 capstan_unit(capstan_ap legacy FILES ap/legacy/*.cc)
 capstan_unit(capstan_ap all FILES ap/*.cc)
 if(CMAKE_CXX_COMPILER_ID STREQUAL "GNU" AND CMAKE_UNITY_BUILD AND NOT CAPSTAN_SANITIZE)

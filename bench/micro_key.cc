@@ -89,7 +89,7 @@ class StoredKeyPair {
     ours.rules().settle(dot, kClock);
     KeyCommand write(ours.rules(), {{dot.sequence.value * 2}, dot});
     command(write);
-    const std::string message = pack_key(write.delta());
+    const std::string message = pack_key(write.changes());
     benchmark::DoNotOptimize(ours.digest());
     ours.save();
     sent_bytes += name.size() + message.size();

@@ -14,13 +14,20 @@
 #include <utility>
 #include <vector>
 
+#include "core/util/short_list.h"
 #include "crdt/dot.h"
 
 namespace capstan {
 
 class VersionVector {
  public:
-  using Entry = std::pair<Actor, Sequence>;
+  struct Entry {
+    Actor first;
+    Sequence second;
+
+    friend auto operator<=>(const Entry&, const Entry&) = default;
+  };
+  using Entries = ShortList<Entry, 4>;
 
   VersionVector() = default;
   VersionVector(std::initializer_list<Entry> entries) {
@@ -29,8 +36,8 @@ class VersionVector {
 
   // 0 for an actor never heard of.
   Sequence of(Actor actor) const {
-    const auto at = find(actor);
-    return at != entries_.end() && at->first == actor ? at->second : Sequence{};
+    const Entry* at = find(actor);
+    return at != nullptr ? at->second : Sequence{};
   }
   bool covers(const Dot& dot) const { return of(dot.actor) >= dot.sequence; }
   bool covers(const VersionVector& other) const {
@@ -44,11 +51,13 @@ class VersionVector {
   // Never lowers.
   void raise(Actor actor, Sequence sequence) {
     if (!sequence) return;
-    const auto at = find(actor);
-    if (at == entries_.end() || at->first != actor) {
-      entries_.insert(at, {actor, sequence});
+    if (entries_.empty()) {
+      entries_.push_back({actor, sequence});
+    } else if (const Entry* at = find(actor); at == nullptr) {
+      entries_.insert(std::ranges::lower_bound(entries_, actor, {}, &Entry::first),
+                      {actor, sequence});
     } else if (at->second < sequence) {
-      at->second = sequence;
+      entries_.begin()[at - entries_.begin()].second = sequence;
     }
   }
   // Union. Commutative, associative, idempotent.
@@ -63,11 +72,11 @@ class VersionVector {
       const bool there = theirs != other.entries_.end() && theirs->first == e.first;
       e.second = there ? std::min(e.second, theirs->second) : Sequence{};
     }
-    std::erase_if(entries_, [](const Entry& e) { return !e.second; });
+    entries_.erase_if([](const Entry& e) { return !e.second; });
   }
   // Leaves the entries that `other` does not cover.
   void remove(const VersionVector& other) {
-    std::erase_if(entries_, [&](const Entry& e) { return other.covers(Dot{e.first, e.second}); });
+    entries_.erase_if([&](const Entry& e) { return other.covers(Dot{e.first, e.second}); });
   }
   // How many dots `other` covers and this does not.
   std::uint64_t lacks(const VersionVector& other) const {
@@ -81,17 +90,23 @@ class VersionVector {
 
   bool empty() const { return entries_.empty(); }
   // Sorted by actor; no sequence is 0.
-  const std::vector<Entry>& entries() const { return entries_; }
+  const Entries& entries() const { return entries_; }
   friend bool operator==(const VersionVector&, const VersionVector&) = default;
 
  private:
-  std::vector<Entry>::iterator find(Actor actor) {
-    return std::ranges::lower_bound(entries_, actor, {}, &Entry::first);
+  // Null for an unknown actor.
+  const Entry* find(Actor actor) const {
+    constexpr std::size_t kScannedMax = 8;
+    if (entries_.size() > kScannedMax) {
+      const Entry* at = std::ranges::lower_bound(entries_, actor, {}, &Entry::first);
+      return at != entries_.end() && at->first == actor ? at : nullptr;
+    }
+    for (const Entry& one : entries_) {
+      if (one.first == actor) return &one;
+    }
+    return nullptr;
   }
-  std::vector<Entry>::const_iterator find(Actor actor) const {
-    return std::ranges::lower_bound(entries_, actor, {}, &Entry::first);
-  }
-  std::vector<Entry> entries_;
+  Entries entries_;
 };
 
 inline VersionVector joined(VersionVector a, const VersionVector& b) {

@@ -2,13 +2,11 @@
 // a leaf is an element and its cell. Any other entry is a lower bound and a subtree.
 //
 //   name            = "p", escaped key, v page number
-//   header of root  = v last page number, v initials, subtree
+//   header of root  = v initials, [unless 0: v last page number, subtree], own cell
+//                     (ap/key/own_cell.cc)
 //   other header    = v height
 //   subtree         = v page number, v height, summary, live tally, shown tally
 //   tally           = v count, [unless 0: u64 hash]
-//
-// The hash of a cell covers its element, the tag and value of a visible register, and the sum, kind
-// and last dots of its visible increments.
 #include "ap/key/key_pages.h"
 
 #include <algorithm>
@@ -17,41 +15,13 @@
 
 #include "ap/key/mutants.h"
 #include "ap/key/page_links.h"
-#include "ap/wire/field_buffer.h"
 #include "core/util/check.h"
-#include "core/util/hash.h"
 #include "core/util/sliced_task.h"
 
 namespace capstan::ap {
 namespace {
 
 constexpr std::size_t kChildrenMin = 2;  // after a split, so that long names cannot split for ever
-
-CellTally tally_of_cell(ByteView element, const KeyCell& cell, const DotSpans& visible) {
-  if (!cell.exists(visible)) return {};
-  std::uint64_t hash = element.empty() ? 0 : xxh3(element);
-  if (cell.reg.is_shown(visible)) {
-    const auto& [stamp, dot] = cell.reg.tag;
-    const FieldBuffer tag(Fixed64{stamp.value}, Fixed64{dot.actor.node.value},
-                          Fixed64{dot.actor.incarnation}, Fixed64{dot.sequence.value});
-    hash = xxh3(tag.bytes(), hash);
-    if (cell.reg.value) hash = xxh3(*cell.reg.value, hash);
-  }
-  if (cell.slots.empty()) return {1, hash};
-  if (const CellContents counter = cell.read_counter(visible); counter.sum) {
-    const std::optional<std::int64_t> narrow = counter.sum->narrow();
-    hash += std::to_underlying(counter.kind);
-    hash =
-        narrow ? xxh3(FieldBuffer(zigzag(*narrow)).bytes(), hash) : xxh3(counter.sum->text(), hash);
-  }
-  for (const KeySlot& slot : cell.slots) {
-    if (slot.floor(visible) == slot.last) continue;
-    const FieldBuffer dot(Fixed64{slot.actor.node.value}, Fixed64{slot.actor.incarnation},
-                          Fixed64{slot.last.value});
-    hash = xxh3(dot.bytes(), hash);
-  }
-  return {1, hash};
-}
 
 CellSummary summary_of_cell(const KeyCell& cell) {
   CellSummary summary;
@@ -72,29 +42,29 @@ std::string separator(ByteView left, ByteView right) {
 }  // namespace
 
 void each_cell_of_page(ByteView row, const KeyCells::Visitor& visit) {
-  const Page page(row);
-  if (page.header().number() > 0) return;
+  const PageView view(row);
+  if (view.read_header().number() > 0) return;
+  const Page page(view);
   for (std::size_t at = 0; at < page.size() && visit(page.name(at), page.entry(at).cell());) ++at;
 }
 
 std::int64_t page_balance(ByteView name, ByteView row) {
-  const bool is_root = name.starts_with(kHeadPrefix);
-  if (!is_root && !name.starts_with(kPagePrefix)) return 0;
-  const Page page(row);
-  KeyReader header = page.header();
-  for (int before_height = is_root ? 3 : 0; before_height > 0; --before_height) header.number();
-  return static_cast<std::int64_t>(header.number() > 0 ? page.size() : 0) - (is_root ? 0 : 1);
+  if (name.starts_with(kHeadPrefix)) return KeyPages::links_of_root(PageView(row));
+  if (!name.starts_with(kPagePrefix)) return 0;
+  const PageView page(row);
+  return static_cast<std::int64_t>(page.read_header().number() > 0 ? Page(page).size() : 0) - 1;
 }
-
-KeyPages::KeyPages(KeyRows& rows, Place place) : rows_(rows), place_(place) {}
 
 // ---- Rows ---------------------------------------------------------------------------------------
 
-std::string KeyPages::name_of(std::uint64_t page) const {
-  std::string name(kPagePrefix);
-  put_name(name, place_.key);
-  put_varint(name, page);
-  return name;
+std::int64_t KeyPages::links_of_root(const PageView& root) {
+  KeyReader header = root.read_header();
+  std::size_t children = 0;
+  if (header.number() != 0) {
+    header.number();
+    if (read_subtree(header).height > 0) children = Page(root).size();
+  }
+  return static_cast<std::int64_t>(children) + (OwnCell::is_in_page(header) ? 1 : 0);
 }
 
 KeyPages::Subtree KeyPages::read_subtree(KeyReader& in) {
@@ -116,21 +86,23 @@ void KeyPages::write_subtree(KeyWriter out, const Subtree& tree) {
   }
 }
 
-KeyReader KeyPages::load(ByteView root) {
-  auto node = std::make_unique<Node>(root);
-  KeyReader in = node->page.header();
-  last_page_ = in.number();
+KeyReader KeyPages::load(const PageView& root) {
+  KeyReader in = root.read_header();
   initials_ = static_cast<std::uint32_t>(in.number());
-  root_ = read_subtree(in);
-  root_.node = std::move(node);
+  if (has_elements()) {
+    last_page_ = in.number();
+    root_ = read_subtree(in);
+    root_.node = std::make_unique<Node>(root);
+  }
+  own_.load(in);
   return in;
 }
 
-// Only the root of a new key has no row.
+// Only the root of a new tree has no row.
 KeyPages::Node& KeyPages::load_node(Subtree& tree) const {
   if (tree.page == 0) return *(tree.node = std::make_unique<Node>());
-  rows_.show(name_of(tree.page),
-             [&](ByteView bytes) { tree.node = std::make_unique<Node>(bytes); });
+  place_.rows.show(name_of(tree.page),
+                   [&](ByteView bytes) { tree.node = std::make_unique<Node>(PageView(bytes)); });
   CAPSTAN_ASSERT(tree.node);
   return *tree.node;
 }
@@ -154,21 +126,24 @@ std::size_t KeyPages::position_for(const Node& node, ByteView element) {
 
 const KeyCell& KeyPages::find(ByteView element) const {
   static const KeyCell kAbsent;
-  if (element == kOwnCell && (initials_ & bit_of(kOwnCell)) == 0) return kAbsent;
+  if (!has_elements()) return kAbsent;
   Subtree* tree = &root_;
   while (tree->height > 0) tree = &child_at(open(*tree), position_for(open(*tree), element));
   Node& leaf = open(*tree);
   if (const auto known = leaf.cells.find(element); known != leaf.cells.end()) return known->second;
   const std::size_t at = leaf.page.lower_bound(element);
   if (at == leaf.page.size() || leaf.page.name(at) != element) return kAbsent;
-  const KeyCell& cell = leaf.cells.emplace(element, leaf.page.entry(at).cell()).first->second;
-  if (element == kOwnCell && tree == &root_) own_ = &cell;
-  return cell;
+  return leaf.cells.emplace(element, leaf.page.entry(at).cell()).first->second;
 }
 
-void KeyPages::set(ByteView element, KeyCell cell) {
+void KeyPages::set(ByteView element, KeyCell&& cell) {
   SlicedTask::count_work(2);
-  const KeyCell& old = get(element);
+  if (element != kOwnCell) return set_element(element, std::move(cell));
+  own_.replace(std::move(cell), replaced_.emplace_back().cell);
+}
+
+void KeyPages::set_element(ByteView element, KeyCell&& cell) {
+  const KeyCell& old = find(element);
   const CellSummary summary = summary_of_cell(cell);
   const CellSummary before = summary_of_cell(old);
   const bool is_only = root_.height == 0 && root_.live.count == 1 && !before.live.empty();
@@ -179,27 +154,22 @@ void KeyPages::set(ByteView element, KeyCell cell) {
   };
   const CellTally live = is - was;
   const CellTally shown = shown_of(cell, summary.live, is) - shown_of(old, before.live, was);
-  const bool narrows = cell.empty() || element == kOwnCell || !before.tombstones.empty() ||
-                       (!old.empty() && !old.exists(saved_visible_));
-  if (element == kOwnCell) initials_ &= ~bit_of(kOwnCell);
-  // The summary of a plain string stays exact, so that no tally has to read the cell.
-  const bool is_plain = initials_ == 0 && root_.height == 0;
-  if (!cell.empty()) initials_ |= bit_of(element);
+  const bool narrows =
+      cell.empty() || !before.tombstones.empty() || (!old.empty() && !old.exists(saved_visible_));
+  initials_ |= bit_of(element);
   for (Subtree* tree = &root_;;) {
     tree->shown = stored_tally(*tree, saved_visible_).value_or(CellTally()) + shown;
     tree->live = tree->live + live;
-    if (is_plain) tree->summary = {};
     tree->summary.add(summary);
     Node& node = open(*tree);
     node.is_changed = true;
-    node.needs_summary |= narrows && !(is_plain && !cell.empty());
+    node.needs_summary |= narrows;
     if (tree->height == 0) {
       const auto known = node.cells.find(element);
       KeyCell& stored =
           known != node.cells.end() ? known->second : node.cells[std::string(element)];
       replaced_.emplace_back(std::string(element), std::move(stored));
       stored = std::move(cell);
-      if (element == kOwnCell && tree == &root_) own_ = &stored;
       return;
     }
     tree = &child_at(node, position_for(node, element));
@@ -225,7 +195,16 @@ bool KeyPages::each_cell(const Node& leaf, ByteView first, const Visitor& visit)
 }
 
 void KeyPages::scan(ByteView first, const Filter& filter, const Visitor& visit) const {
-  scan_subtree(root_, first, filter, visit);
+  if (first == kOwnCell && !own_.get().empty() && filter(summary_of_cell(own_.get())) &&
+      !visit(kOwnCell, own_.get())) {
+    return;
+  }
+  if (has_elements()) scan_subtree(root_, first, filter, visit);
+}
+
+void KeyPages::each_in_root(const Visitor& visit) const {
+  if (!own_.has_page() && !own_.get().empty() && !visit(kOwnCell, own_.get())) return;
+  if (has_elements() && root_.height == 0) each_cell(open(root_), {}, visit);
 }
 
 // A scan releases the pages that it has loaded, so a key may exceed the memory. It visits all
@@ -274,7 +253,9 @@ void KeyPages::summarize(Subtree& tree) {
 
 CellSummary KeyPages::summary() const {
   summarize(root_);
-  return root_.summary;
+  CellSummary all = root_.summary;
+  all.add(own_.get());
+  return all;
 }
 
 // ---- Tallies ------------------------------------------------------------------------------------
@@ -310,7 +291,7 @@ CellTally KeyPages::tally_of(Subtree& tree, const DotSpans& visible) const {
 }
 
 std::size_t KeyPages::rank(ByteView element, const DotSpans& visible) const {
-  std::size_t before = 0;
+  std::size_t before = element == kOwnCell ? 0 : own_count(visible);
   Subtree* tree = &root_;
   while (tree->height > 0) {
     Node& node = open(*tree);
@@ -327,7 +308,7 @@ std::size_t KeyPages::rank(ByteView element, const DotSpans& visible) const {
 
 std::size_t KeyPages::count(char initial, const DotSpans& visible) const {
   if (!may_have(initial)) return 0;
-  if (initials_ == bit_of({&initial, 1})) return count(visible);
+  if (initials_ == bit_of({&initial, 1})) return elements(visible).count;
   const char after = static_cast<char>(initial + 1);
   return rank({&after, 1}, visible) - rank({&initial, 1}, visible);
 }
@@ -344,6 +325,7 @@ std::string KeyPages::element_at(std::size_t rank, const DotSpans& visible) cons
     });
     return found;
   }
+  if (own_.exists(visible) && rank-- == 0) return found;
   Subtree* tree = &root_;
   while (tree->height > 0) {
     Node& node = open(*tree);
@@ -362,6 +344,7 @@ std::string KeyPages::element_at(std::size_t rank, const DotSpans& visible) cons
 }
 
 void KeyPages::each(ByteView first, const DotSpans& visible, const Visitor& visit) const {
+  if (first == kOwnCell && own_.exists(visible) && !visit(kOwnCell, own_.get())) return;
   each_in(root_, first, visible, visit);
 }
 
@@ -386,7 +369,9 @@ bool KeyPages::each_in(Subtree& tree, ByteView first, const DotSpans& visible,
 }
 
 void KeyPages::each_back(std::size_t skip, const DotSpans& visible, const Visitor& visit) const {
-  each_back_in(root_, skip, visible, visit);
+  if (each_back_in(root_, skip, visible, visit) && skip == 0 && own_.exists(visible)) {
+    visit(kOwnCell, own_.get());
+  }
 }
 
 bool KeyPages::each_back_in(Subtree& tree, std::size_t& skip, const DotSpans& visible,
@@ -435,33 +420,27 @@ void KeyPages::recount(Subtree& tree, const DotSpans& visible) {
 }
 
 PageBuilder KeyPages::save(const DotSpans& visible) && {
+  // The own cell compares `visible` with the stored head, which save_elements() replaces.
+  const CellTally own = own_.tally(visible);
+  PageBuilder root = has_elements() ? save_elements(visible) : PageBuilder(own_.head_bytes());
+  KeyWriter header = root.header();
+  header.number(initials_);
+  if (has_elements()) {
+    header.number(last_page_);
+    write_subtree(header, root_);
+  }
+  own_.save(header, own);
+  return root;
+}
+
+PageBuilder KeyPages::save_elements(const DotSpans& visible) {
   recount(root_, visible);
   saved_visible_ = visible;
   Node& node = open(root_);
   node.needs_summary |= root_.height > 0 && node.page.size() == 1 && node.is_changed;
   Contents contents;
-  std::optional<PageBuilder> page = single_cell_root();
-  if (!page) page = edited_page(root_, contents);
-  if (!page) page = balanced_root(std::move(contents));
-  page->header().number(last_page_);
-  page->header().number(initials_);
-  write_subtree(page->header(), root_);
-  return *std::move(page);
-}
-
-// The root of most keys. The old page has nothing to copy, and its context can go.
-std::optional<PageBuilder> KeyPages::single_cell_root() {
-  const Node& node = *root_.node;
-  if (root_.height > 0 || node.cells.size() != 1 || node.page.size() > 1) return std::nullopt;
-  const auto& [element, cell] = *node.cells.begin();
-  if (cell.empty() || (node.page.size() == 1 && node.page.name(0) != element)) return std::nullopt;
-  std::optional<PageBuilder> page(std::in_place, cell.reg.value ? cell.reg.value->size() : 0);
-  page->add(element, [&cell = cell](KeyWriter out) { out.cell(cell); });
-  if (page->entry_bytes() > place_.page_bytes) return std::nullopt;
-  root_.summary = summary_of_cell(cell);
-  if (!is_mixed(root_.summary, saved_visible_)) root_.shown = {};
-  initials_ = bit_of(element);
-  return page;
+  std::optional<PageBuilder> page = edited_page(root_, contents);
+  return page ? *std::move(page) : balanced_root(std::move(contents));
 }
 
 // A large value keeps a page of its own, so that a new head does not rewrite it.
@@ -471,7 +450,7 @@ PageBuilder KeyPages::balanced_root(Contents contents) {
     if (only.height == 0 && open(only).page.entry_bytes() > place_.page_bytes) break;
     const std::string row = name_of(only.page);
     contents = contents_of(only, {});
-    rows_.erase(row);
+    place_.rows.erase(row);
   }
   PageBuilder page = build(contents, 0, contents.size());
   while (page.entry_bytes() > place_.page_bytes &&
@@ -541,9 +520,9 @@ std::vector<KeyPages::Subtree> KeyPages::store(Subtree tree) {
     std::optional<PageBuilder> page = edited_page(tree, contents);
     if (page) {
       page->header().number(tree.height);
-      rows_.put(name_of(tree.page), page->finish().bytes());
+      place_.rows.put(name_of(tree.page), page->finish());
     } else if (contents.size() == 0) {
-      rows_.erase(name_of(tree.page));
+      place_.rows.erase(name_of(tree.page));
       return parts;
     } else {
       store_parts(contents, 0, contents.size(), tree.page, parts);
@@ -577,7 +556,7 @@ void KeyPages::store_parts(const Contents& contents, std::size_t first, std::siz
                                                           contents.cells[first].first);
   }
   row.header().number(part.height);
-  rows_.put(name_of(part.page), row.finish().bytes());
+  place_.rows.put(name_of(part.page), row.finish());
 }
 
 PageBuilder KeyPages::build(const Contents& contents, std::size_t first, std::size_t end) {

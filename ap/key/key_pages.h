@@ -1,4 +1,5 @@
-// The cells of one AP key (crdt/key/cells.h) in a B+ tree whose nodes are rows (ap/key/page.h).
+// The cells of one AP key (crdt/key/cells.h): its own cell (ap/key/own_cell.h), and its elements in
+// a B+ tree whose nodes are rows (ap/key/page.h).
 //
 // A delete or an expiry changes only the key's head, and the tree must count what remains without
 // reading it. Each subtree therefore has a summary of its writes, and two tallies:
@@ -29,76 +30,71 @@
 #include <map>
 #include <memory>
 #include <optional>
+#include <span>
 #include <string>
 #include <utility>
 #include <vector>
 
+#include "ap/key/cell_tally.h"
 #include "ap/key/key_rows.h"
+#include "ap/key/own_cell.h"
 #include "ap/key/page.h"
 #include "core/storage/table.h"
 
 namespace capstan::ap {
-
-// The cells that exist, and the wrapping sum of the hashes of their contents.
-struct CellTally {
-  std::uint64_t count = 0, hash = 0;
-
-  CellTally operator+(const CellTally& other) const {
-    return {count + other.count, hash + other.hash};
-  }
-  CellTally operator-(const CellTally& other) const {
-    return {count - other.count, hash - other.hash};
-  }
-};
 
 // For a page that is not a root. An inner page has no cells.
 void each_cell_of_page(ByteView row, const KeyCells::Visitor& visit);
 
 class KeyPages final : public KeyCells {
  public:
-  struct Place {
-    ByteView key;  // must outlive the object
-    std::size_t page_bytes;
-  };
-
   // A cell as it was before a set().
   struct Replaced {
     std::string element;
     KeyCell cell;
   };
 
-  KeyPages(KeyRows& rows, Place place);
+  explicit KeyPages(const KeyPlace& place) : place_(place) {}
+  KeyPages(const KeyPages&) = delete;
+  KeyPages& operator=(const KeyPages&) = delete;
   // The caller stores the root, and continues its header with the head. It must call set_visible()
   // with that head before it uses the cells.
-  KeyReader load(ByteView root);
-  void set_visible(DotSpans visible) { saved_visible_ = std::move(visible); }
+  KeyReader load(const PageView& root);
+  void set_visible(const DotSpans& visible) { saved_visible_ = visible; }
   // Stores the pages, and returns the root. The object may not be used afterwards.
   PageBuilder save(const DotSpans& visible) &&;
 
   const KeyCell& get(ByteView element) const override {
-    return element.empty() && own_ != nullptr ? *own_ : find(element);
+    return element.empty() ? own_.get() : find(element);
   }
-  void set(ByteView element, KeyCell cell) override;
+  void set(ByteView element, KeyCell&& cell) override;
   void scan(ByteView first, const Filter& filter, const Visitor& visit) const override;
   CellSummary summary() const override;
-  std::size_t count(const DotSpans& visible) const override { return tally(visible).count; }
+  std::size_t count(const DotSpans& visible) const override {
+    return own_count(visible) + elements(visible).count;
+  }
 
-  CellTally tally(const DotSpans& visible) const { return tally_of(root_, visible); }
+  CellTally tally(const DotSpans& visible) const { return own_.tally(visible) + elements(visible); }
   // The number of existing cells before `element`.
   std::size_t rank(ByteView element, const DotSpans& visible) const;
   // The number of existing cells whose elements begin with a lower-case letter.
   std::size_t count(char initial, const DotSpans& visible) const;
   bool may_have(char initial) const { return (initials_ & bit_of({&initial, 1})) != 0; }
-  bool has_elements() const { return (initials_ & ~bit_of(kOwnCell)) != 0; }
+  bool has_elements() const { return initials_ != 0; }
   // The element of an existing cell. Requires rank < count().
   std::string element_at(std::size_t rank, const DotSpans& visible) const;
   // These visit the existing cells: from `first` upwards, or downwards after the last `skip`.
   void each(ByteView first, const DotSpans& visible, const Visitor& visit) const;
   void each_back(std::size_t skip, const DotSpans& visible, const Visitor& visit) const;
-  bool is_one_page() const { return root_.height == 0; }
+  bool is_one_page() const { return root_.height == 0 && !own_.has_page(); }
+  // The number of pages that a root refers to.
+  static std::int64_t links_of_root(const PageView& root);
+  // The cells in the head row. It reads no other row.
+  void each_in_root(const Visitor& visit) const;
 
-  // In the order of the calls of set() since the last call.
-  std::vector<Replaced> take_replaced() { return std::exchange(replaced_, {}); }
+  // In the order of the calls of set() since forget_replaced().
+  std::span<Replaced> replaced() { return replaced_; }
+  void forget_replaced() { replaced_.clear(); }
 
  private:
   struct Node;
@@ -112,7 +108,7 @@ class KeyPages final : public KeyCells {
   };
   // The maps override the page. An empty cell is an absent one.
   struct Node {
-    explicit Node(ByteView bytes) : page(bytes) {}
+    explicit Node(const PageView& row) : page(row) {}
     Node() = default;
 
     Page page;
@@ -131,10 +127,16 @@ class KeyPages final : public KeyCells {
   using Replacements = std::map<std::size_t, std::vector<Subtree>>;  // of children, by position
 
   static std::uint32_t bit_of(ByteView element) {
-    return 1U << (element.empty() ? 0 : 1 + static_cast<unsigned char>(element.front()) % 31);
+    return 1U << static_cast<unsigned char>(element.front()) % 32;
   }
 
-  std::string name_of(std::uint64_t page) const;
+  std::size_t own_count(const DotSpans& visible) const { return own_.exists(visible) ? 1 : 0; }
+  CellTally elements(const DotSpans& visible) const {
+    return has_elements() ? tally_of(root_, visible) : CellTally();
+  }
+  void set_element(ByteView element, KeyCell&& cell);
+
+  std::string name_of(std::uint64_t page) const { return page_name(place_.key, page); }
   static Subtree read_subtree(KeyReader& in);
   static void write_subtree(KeyWriter out, const Subtree& tree);
   Node& open(Subtree& tree) const { return tree.node ? *tree.node : load_node(tree); }
@@ -154,7 +156,7 @@ class KeyPages final : public KeyCells {
   CellTally tally_of(Subtree& tree, const DotSpans& visible) const;
 
   void recount(Subtree& tree, const DotSpans& visible);
-  std::optional<PageBuilder> single_cell_root();
+  PageBuilder save_elements(const DotSpans& visible);
   PageBuilder balanced_root(Contents contents);
   std::optional<PageBuilder> edited_page(Subtree& tree, Contents& contents);
   Contents contents_of(Subtree& tree, Replacements stored) const;
@@ -164,14 +166,13 @@ class KeyPages final : public KeyCells {
   static PageBuilder build(const Contents& contents, std::size_t first, std::size_t end);
   Subtree describe(const Contents& contents, std::size_t first, std::size_t end) const;
 
-  KeyRows& rows_;
-  Place place_;
-  mutable Subtree root_;
-  mutable const KeyCell* own_ = nullptr;  // in a root that is a leaf, once it has been decoded
-  std::uint64_t last_page_ = 0;
-  std::uint32_t initials_ = 0;  // has bit_of() each element, and is exact for the key's own cell
-  std::vector<Replaced> replaced_;
+  const KeyPlace place_;
   DotSpans saved_visible_;
+  OwnCell own_{place_, saved_visible_};
+  mutable Subtree root_;
+  std::uint64_t last_page_ = 0;
+  std::uint32_t initials_ = 0;  // has bit_of() each element
+  std::vector<Replaced> replaced_;
 };
 
 }  // namespace capstan::ap

@@ -5,11 +5,13 @@
 // write to a large key thus copies only the pages that it changes.
 #pragma once
 
+#include <cstdint>
 #include <string>
 #include <utility>
 #include <vector>
 
 #include "core/storage/table.h"
+#include "core/util/coding.h"
 #include "core/util/concat.h"
 
 namespace capstan::ap {
@@ -22,6 +24,13 @@ namespace capstan::ap {
 //   'c', 'o'                   see ap/legacy/row_conversion.cc
 inline constexpr Space kKeySpace = Space::kNow;  // no other row of an AP store is in it
 inline constexpr ByteView kHeadPrefix = "k", kHeadsEnd = "l", kPagePrefix = "p";
+
+inline std::string page_name(ByteView key, std::uint64_t page) {
+  std::string name(kPagePrefix);
+  put_name(name, key);
+  put_varint(name, page);
+  return name;
+}
 
 class KeyRows {
  public:
@@ -67,6 +76,13 @@ class KeyRows {
   Space space_;
   std::string read_prefix_;
   std::vector<std::string> write_prefixes_;
+};
+
+// Where the cells of one key are stored. The rows and the name must outlive the place.
+struct KeyPlace {
+  KeyRows& rows;
+  ByteView key;
+  std::size_t page_bytes;
 };
 
 }  // namespace capstan::ap

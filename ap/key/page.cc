@@ -8,17 +8,22 @@ namespace capstan::ap {
 
 ByteView header_of_page(ByteView bytes) {
   Reader in(bytes);
-  KeyContext::read(in);
+  in.bytes();
   return in.bytes();
 }
 
-Page::Page(ByteView bytes) : bytes_(bytes) {
+PageView::PageView(ByteView bytes) {
+  Reader in(bytes);
+  entries = in.bytes();
+  header = in.bytes();
+  context = KeyContext::read(in);
+  CAPSTAN_ASSERT(in.done());
+}
+
+Page::Page(const PageView& row) : bytes_(row.entries), context_(row.context) {
   Reader in(bytes_);
-  context_ = KeyContext::read(in);
-  header_ = in.bytes();
-  entry_bytes_ = in.left();
   while (in.ok() && in.left() > 0) {
-    if (entries_.size() == 2) entries_.reserve(std::min<std::size_t>(entry_bytes_ / 16, 128));
+    if (entries_.size() == 8) entries_.reserve(std::min<std::size_t>(bytes_.size() / 16, 128));
     entries_.push_back({in.bytes(), in.bytes()});
   }
   CAPSTAN_ASSERT(in.ok());
@@ -31,16 +36,24 @@ std::size_t Page::lower_bound(ByteView name) const {
 
 void PageBuilder::copy(const Page& original, std::size_t first, std::size_t end) {
   if (first == end) return;
-  const ByteView before = first == 0 ? original.header_ : original.entries_[first - 1].bytes;
-  entries_.raw({before.end(), original.entries_[end - 1].bytes.end()});
+  const char* begin =
+      first == 0 ? original.bytes_.data() : original.entries_[first - 1].bytes.end();
+  out_.raw({begin, original.entries_[end - 1].bytes.end()});
 }
 
-ByteBuffer PageBuilder::finish() const {
-  ByteBuffer out(entries_.size() + header_.size() + 16 * (2 + context_.actors.size()));
-  context_.write(out);
-  out.field(header_.bytes());
-  out.raw(entries_.bytes());
-  return out;
+KeyWriter PageBuilder::header() {
+  if (header_at_ == 0) {
+    out_.set_number(1, entry_bytes());
+    header_at_ = out_.reserve_number();
+  }
+  return {out_, context_};
+}
+
+ByteView PageBuilder::finish() {
+  CAPSTAN_ASSERT(header_at_ > 0);
+  out_.set_number(header_at_, out_.size() - header_at_);
+  context_.write(out_);
+  return out_.bytes();
 }
 
 }  // namespace capstan::ap

@@ -48,6 +48,7 @@ ByteView text_of(const KeyCell& cell, ByteView element, const DotSpans& visible,
                  std::string& buffer) {
   const bool has_value = cell.reg.is_shown(visible);
   CAPSTAN_ASSERT(!has_value || cell.reg.value);
+  if (has_value && cell.slots.empty()) return *cell.reg.value;
   const CellContents counter = cell.read_counter(visible);
   if (!counter.sum) return has_value ? ByteView(*cell.reg.value) : ByteView();
   if (!has_value && counter.kind != CounterKind::kScore) return buffer = counter.sum->text();

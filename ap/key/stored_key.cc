@@ -1,8 +1,6 @@
 // The head row of a key is its root page (notation and parts: ap/wire/key_codec.cc and
 // ap/key/key_pages.cc). The header of that page ends with the head, the upkeep and the notes.
 //
-//   upkeep = list of freed dots, list of reserved dots, v has a snapshot, [if so: lists of seen,
-//            cleared and hidden dots]
 //   notes  = v flags (1 score tree, 2 awaits a time, 4 awaits a write, 8 hidden values,
 //            16 awaits the first member, 32 old rows, 64 string, 128 scheduled), v revision of the
 //            last change, [flag 64: v that minus the mod revision, v that minus the create
@@ -44,21 +42,22 @@ Hash128 digest_of_row(ByteView name, ByteView row) {
 }
 
 StoredKey::StoredKey(KeyRows rows, ByteView key, std::size_t page_bytes)
-    : rows_(std::move(rows)), row_(concat(kHeadPrefix, key)), cells_(rows_, {name(), page_bytes}) {
+    : rows_(std::move(rows)), row_(concat(kHeadPrefix, key)), cells_({rows_, name(), page_bytes}) {
   rows_.show(row_, [this](ByteView bytes) { load(bytes); });
 }
 
 StoredKey::StoredKey(KeyRows rows, ByteView key, ByteView head_row)
-    : rows_(std::move(rows)), row_(concat(kHeadPrefix, key)), cells_(rows_, {name(), kPageBytes}) {
+    : rows_(std::move(rows)), row_(concat(kHeadPrefix, key)), cells_({rows_, name(), kPageBytes}) {
   load(head_row);
 }
 
 void StoredKey::load(ByteView head_row) {
-  KeyReader in = cells_.load(head_row);
+  const PageView root(head_row);
+  KeyReader in = cells_.load(root);
   head_ = in.head();
-  upkeep_ = in.upkeep();
+  in.upkeep(upkeep_);
   const std::uint64_t flags = in.number();
-  for (std::size_t bit = 0; bit < kNotesFlags.size(); ++bit) {
+  for (std::size_t bit = 0; flags % kNotesString >> bit != 0; ++bit) {
     notes_.*kNotesFlags[bit] = (flags >> bit & 1) != 0;
   }
   notes_.changed = {in.number()};
@@ -85,7 +84,7 @@ Hash128 StoredKey::digest(const CellTally& visible) const {
                              Fixed64{zigzag(ttl.lease)});
     hash = xxh3(fields.bytes(), hash);
   }
-  return xxh3_128(FieldBuffer(Fixed64{hash}, Fixed64{xxh3(row_)}, visible.count).bytes());
+  return xxh3_128(FieldBuffer(Fixed64{hash}, Fixed64{name_hash()}, visible.count).bytes());
 }
 
 void StoredKey::save() {
@@ -112,7 +111,7 @@ void StoredKey::save() {
     out.number(zigzag(static_cast<std::int64_t>(lead)));
   }
   out.number(has_dropped_parts(head_, upkeep_) ? 1 : 0);
-  rows_.put(row_, root.finish().bytes());
+  rows_.put(row_, root.finish());
 }
 
 }  // namespace capstan::ap

@@ -12,6 +12,8 @@
 
 #include <cstddef>
 #include <cstdint>
+#include <optional>
+#include <span>
 #include <string>
 
 #include "ap/key/key_pages.h"
@@ -55,6 +57,9 @@ class StoredKey {
   StoredKey& operator=(const StoredKey&) = delete;
 
   ByteView name() const { return ByteView(row_).substr(kHeadPrefix.size()); }
+  std::uint64_t name_hash() const {
+    return name_hash_ ? *name_hash_ : *(name_hash_ = xxh3(name()));
+  }
   bool is_empty() const { return head_.writers().empty(); }
   const KeyHead& head() const { return head_; }
   const KeyPages& cells() const { return cells_; }
@@ -68,7 +73,8 @@ class StoredKey {
   ReplicatedKey rules() { return {head_, cells_, upkeep_}; }
   KeyNotes& notes() { return notes_; }
   KeyRows& rows() { return rows_; }
-  std::vector<KeyPages::Replaced> take_replaced() { return cells_.take_replaced(); }
+  std::span<KeyPages::Replaced> replaced() { return cells_.replaced(); }
+  void forget_replaced() { cells_.forget_replaced(); }
 
   // Covers the name, the visible writes and the TTLs, and is zero for an absent key. It ignores the
   // clock, so replicas with equal version vectors have equal digests. It reads only the head row of
@@ -84,6 +90,7 @@ class StoredKey {
 
   KeyRows rows_;
   std::string row_;
+  mutable std::optional<std::uint64_t> name_hash_;
   KeyHead head_;
   KeyUpkeep upkeep_;
   KeyNotes notes_;

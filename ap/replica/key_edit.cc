@@ -38,6 +38,9 @@ std::int64_t due_time(const KeyHead& head, const KeyTtl* deciding) {
 bool is_rewritten(const KeyCell& was, const DotSpans& was_visible, const KeyCell& is,
                   const DotSpans& visible) {
   if (was.reg.tag != is.reg.tag && is.reg.is_shown(visible)) return true;
+  if (was.slots.empty() && is.slots.empty()) {
+    return was.reg.is_shown(was_visible) != is.reg.is_shown(visible);
+  }
   const auto shown = [](const KeyCell& cell, const DotSpans& spans) {
     std::vector<Dot> writes;
     if (cell.reg.is_shown(spans)) writes.push_back(cell.reg.tag.dot);
@@ -77,7 +80,7 @@ KeyEdit::Entry KeyEdit::Entry::of(const StoredKey& key, const DotSpans& visible)
 KeyEdit::KeyEdit(KeyStore& store, ByteView key, Cause cause)
     : store_(store),
       key_(store.open_for_change(key, cause.source == Source::kConversion)),
-      bucket_(bucket_of(key)),
+      bucket_(bucket_of_hash(key_->name_hash())),
       cause_(cause),
       seen_(key_->head().seen()),
       visible_(key_->head().visible()),
@@ -96,10 +99,10 @@ bool KeyEdit::is_announced() const {
 }
 
 void KeyEdit::note() {
-  std::vector<KeyPages::Replaced> replaced = key_->take_replaced();
+  const std::span<KeyPages::Replaced> replaced = key_->replaced();
   const bool announces = is_announced() && store_.cells_.key_events().wanted();
   if (replaced.empty() && !announces) return;
-  const DotSpans visible = key_->head().visible();
+  const DotSpans& visible = key_->head().visible();
   if (announces) announce(replaced, visible);
   KeyLedger ledger(store_.cells_.books(), *key_, last_read(), visible, store_.causal_.node());
   for (KeyPages::Replaced& old : replaced) {
@@ -130,6 +133,7 @@ void KeyEdit::note() {
   if (!replaced.empty() && key_->cells().may_have(static_cast<char>(DataType::kSketch))) {
     store_.table_.summaries().erase(collection_name(key_->name(), DataType::kSketch));
   }
+  key_->forget_replaced();
 }
 
 // A new head precedes the cells. The key's own cell is announced at the end, so that SET is not
@@ -303,7 +307,7 @@ void KeyEdit::count_converted(const DotSpans& visible) {
 void KeyEdit::commit() {
   note();
   StoredKey& key = *key_;
-  const DotSpans visible = key.head().visible();
+  const DotSpans& visible = key.head().visible();
   order_.update(store_.table_, key, {visible_, seen_});
   if (key.cells().may_have(static_cast<char>(DataType::kSketch))) {
     store_.table_.summaries().erase(collection_name(key.name(), DataType::kSketch));

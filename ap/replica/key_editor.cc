@@ -47,10 +47,9 @@ std::int64_t KeyEditor::next_insert() {
 
 void KeyEditor::finish() {
   if (!write_) return;
-  KeyState delta;
+  const KeyChanges delta = write_->command.changes();
   if (!writer_.in_trial()) {
     if (const auto& loss = write_->command.loss()) log_durably(write_->edit.key(), *loss);
-    delta = write_->command.delta();
     note_write(cells_.books(), write_->tag.dot, delta);
   }
   writer_.finish_key_write(write_->edit.name(), delta, write_->tag.stamp, false);
@@ -172,13 +171,12 @@ bool KeyEditor::expire(ByteView key, bool is_final) {
   return true;
 }
 
-void KeyEditor::publish(KeyEdit& edit, std::span<const std::string> elements, bool is_expiry) {
+void KeyEditor::publish(KeyEdit& edit, std::span<std::string> elements, bool is_expiry) {
   const StoredKey& key = edit.key();
   const LwwTag tag = writer_.begin_key_write(edit.bucket(), {});
   CAPSTAN_ASSERT(key.head().writer(tag.dot.actor).last >= tag.dot.sequence);
   if (!writer_.in_trial()) cells_.books().merged(tag.dot);
-  writer_.finish_key_write(key.name(),
-                           key_delta(key.head(), key.cells(), key.head().seen(), elements),
+  writer_.finish_key_write(key.name(), {key.head(), key.cells(), key.head().seen(), elements},
                            tag.stamp, is_expiry);
 }
 

@@ -56,7 +56,7 @@ class KeyEditor {
   bool expire(ByteView key, bool is_final);
 
   // Publishes a write that the caller has made under the next dot. The edit must not be committed.
-  void publish(KeyEdit& edit, std::span<const std::string> elements, bool is_expiry);
+  void publish(KeyEdit& edit, std::span<std::string> elements, bool is_expiry);
   // Lists a loss that WAL replay would not find again.
   void log_durably(const StoredKey& key, const KeyLoss& loss, std::int64_t deadline = 0) {
     log_durably(key, key.head().visible(), loss, deadline);

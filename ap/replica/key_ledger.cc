@@ -68,6 +68,14 @@ void note_write(Books& books, const Dot& write, const KeyState& delta) {
   if (std::ranges::none_of(delta.cells, is_written)) books.merged(write);
 }
 
+void note_write(Books& books, const Dot& write, const KeyChanges& changes) {
+  bool has_register = false;
+  changes.each([&](ByteView /*element*/, const KeyCell& cell, bool /*with_value*/) {
+    has_register |= cell.reg.tag.dot == write;
+  });
+  if (!has_register) books.merged(write);
+}
+
 void note_arrived_losers(Books& books, const StoredKey& key, const KeyArrival& arrival) {
   for (const auto& [element, theirs] : arrival.state.cells) {
     const Dot& write = theirs.reg.tag.dot;

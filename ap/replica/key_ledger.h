@@ -23,6 +23,7 @@ void each_fate(const StoredKey& key, const ConflictLog& log,
 
 // Enters a write that leaves no register to tell its status, such as an EXPIRE or an increment.
 void note_write(Books& books, const Dot& write, const KeyState& delta);
+void note_write(Books& books, const Dot& write, const KeyChanges& changes);
 
 // Enters the arrived registers that have lost in the merge. Its losses must be listed first.
 void note_arrived_losers(Books& books, const StoredKey& key, const KeyArrival& arrival);

@@ -99,7 +99,8 @@ void KeyMerger::sync_finished() {
 }
 
 void KeyMerger::merge(const Delta& delta, const Update& update) {
-  prefetch(delta, update);
+  constexpr std::size_t kCachedUpdatesMax = 1024;  // accepts() has fetched their heads
+  if (delta.updates.size() > kCachedUpdatesMax) prefetch(delta, update);
   const Bucket bucket = bucket_of(update.key);
   const Dot write{delta.origin, update.sequence};
   const VersionVector we_saw = with_earlier_writes(causal_.context(bucket), write);

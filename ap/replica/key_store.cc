@@ -126,7 +126,9 @@ void KeyStore::expect(std::span<const ByteView> keys) const {
   constexpr std::size_t kNameBytesMax = 256;
   std::array<ByteView, Memtable::kExpectedMax> rows;
   for (std::size_t at = 0; at < keys.size(); ++at) {
-    rows.at(at) = expected_[at].assign(kHeadPrefix).append(keys[at].substr(0, kNameBytesMax));
+    expected_[at].clear();
+    append_all(expected_[at], kHeadPrefix, keys[at].substr(0, kNameBytesMax));
+    rows.at(at) = expected_[at];
   }
   table_.expect(kKeySpace, std::span(rows).first(keys.size()));
 }

@@ -295,7 +295,7 @@ LwwTag LocalWriter::begin_key_write(Bucket bucket, std::optional<Stamp> stamp) {
   return tag;
 }
 
-void LocalWriter::finish_key_write(ByteView key, const KeyState& delta, Stamp stamp,
+void LocalWriter::finish_key_write(ByteView key, const KeyChanges& delta, Stamp stamp,
                                    bool is_expiry) {
   const Dot dot = causal_.next_dot();
   if (trial_ == nullptr) {

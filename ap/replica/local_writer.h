@@ -59,7 +59,7 @@ class LocalWriter {
   void remove_part(const std::string& key, const Cell& cell, const CellPart& part, bool expiry);
   // For ap/replica/key_editor.h. Nothing else may write between the two calls.
   LwwTag begin_key_write(Bucket bucket, std::optional<Stamp> stamp);
-  void finish_key_write(ByteView key, const KeyState& delta, Stamp stamp, bool is_expiry);
+  void finish_key_write(ByteView key, const KeyChanges& delta, Stamp stamp, bool is_expiry);
   // Closes the batch. While this is set, WAL replay applies a batch only after the next merge.
   void set_follows_merge(bool follows);
 

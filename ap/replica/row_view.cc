@@ -102,7 +102,7 @@ std::optional<Cell> row_of(const StoredKey& key, ByteView element, const KeyCell
   const bool names_expiry = element == kOwnCell && !is_element(key.name()) && is_expiring(head);
   if (cell.empty() && !names_expiry) return std::nullopt;
   if (key.name().starts_with(marker_keys())) return marker_row_of(cell);
-  const DotSpans visible = head.visible();
+  const DotSpans& visible = head.visible();
   const Hiders hiders(head);
   Cell row;
   ExpiryMark mark{.unanswered = names_expiry && cell.empty()};

@@ -30,9 +30,12 @@ Revision SalvagedKeys::add_row(ByteView name, ByteView row) {
   if (!name.starts_with(kHeadPrefix)) return {};
   const StoredKey stored(KeyRows(no_pages_), name.substr(kHeadPrefix.size()), row);
   if (!everywhere_.covers(stored.head().seen())) {
-    add(std::string(stored.name()), stored.cells().is_one_page()
-                                        ? whole_key(stored.head(), stored.cells())
-                                        : KeyState{stored.head(), {}});
+    const std::string key(stored.name());
+    add(key, {stored.head(), {}});
+    stored.cells().each_in_root([&](ByteView element, const KeyCell& cell) {
+      add_cell(key, element, cell);
+      return true;
+    });
   }
   return stored.notes().changed;
 }

@@ -17,7 +17,10 @@ namespace capstan::ap {
 
 class ByteBuffer {
  public:
-  explicit ByteBuffer(std::size_t capacity = kSmallBytes) { grow(capacity); }
+  explicit ByteBuffer(std::size_t capacity = kSmallBytes)
+      : data_(std::make_unique_for_overwrite<char[]>(capacity)),
+        end_(data_.get()),
+        limit_(end_ + capacity) {}
 
   ByteView bytes() const { return {data_.get(), end_}; }
   std::size_t size() const { return static_cast<std::size_t>(end_ - data_.get()); }
@@ -29,7 +32,11 @@ class ByteBuffer {
     *at = static_cast<char>(value);
     end_ = at + 1;
   }
-  void fixed(std::uint64_t value) { raw({reinterpret_cast<const char*>(&value), sizeof value}); }
+  void fixed(std::uint64_t value) {
+    char* const at = room(sizeof value);
+    end_ = at + sizeof value;
+    std::memcpy(at, &value, sizeof value);
+  }
   void raw(ByteView value) {
     char* const at = room(value.size());
     end_ = at + value.copy(at, value.size());
@@ -38,17 +45,24 @@ class ByteBuffer {
     number(value.size());
     raw(value);
   }
+  // Leaves room for a number that is known only later. Returns the position after it.
+  std::size_t reserve_number() {
+    number(0);
+    return size();
+  }
+  // This can move the bytes from `position` on.
+  void set_number(std::size_t position, std::uint64_t value) {
+    if (value < 0x80) {
+      data_[position - 1] = static_cast<char>(value);
+    } else {
+      widen_number(position, value);
+    }
+  }
   // As field() for the bytes that `write` appends.
   void field_of(const auto& write) {
-    number(0);
-    const std::size_t begin = size();
+    const std::size_t begin = reserve_number();
     write();
-    const std::size_t length = size() - begin;
-    if (length < 0x80) {
-      data_[begin - 1] = static_cast<char>(length);
-    } else {
-      widen_field(begin, length);
-    }
+    set_number(begin, size() - begin);
   }
 
  private:
@@ -64,16 +78,16 @@ class ByteBuffer {
     limit_ = larger.get() + capacity;
     data_ = std::move(larger);
   }
-  void widen_field(std::size_t begin, std::size_t length) {
-    const FieldBuffer prefix(length);
-    const std::size_t more = prefix.bytes().size() - 1;
+  void widen_number(std::size_t begin, std::uint64_t value) {
+    const FieldBuffer prefix(value);
+    const std::size_t more = prefix.bytes().size() - 1, length = size() - begin;
     end_ = room(more) + more;
     std::memmove(&data_[begin + more], &data_[begin], length);
     std::ranges::copy(prefix.bytes(), &data_[begin - 1]);
   }
 
   std::unique_ptr<char[]> data_;
-  char *end_ = nullptr, *limit_ = nullptr;
+  char *end_, *limit_;
 };
 
 }  // namespace capstan::ap

@@ -14,6 +14,8 @@
 //   TTL      = dot, zigzag v deadline, u8 flags (1 lease, 2 its dot is that of the string, 4 other
 //              string, 8 it holds other than the undeleted writes, 16 unverified expiry), [flag 1:
 //              zigzag v lease], [flag 4: dot], [flag 8: spans], [flag 16: list of expired dots]
+//   upkeep   = u8 flags (1 to 4), [flag 1: list of freed dots], [flag 2: list of reserved dots],
+//              [flag 4: lists of the seen, cleared and hidden dots of the snapshot]
 //   summary  = u8 flags (1 not all writes are live, 2 tombstones), spans of the writes, [flag 1:
 //              live spans], [flag 2: spans]
 //   cells    = list of (b element, cell)
@@ -33,7 +35,6 @@
 
 #include "ap/wire/packed.h"
 #include "ap/wire/packed_parts.h"
-#include "core/util/concat.h"
 #include "core/util/sliced_task.h"
 
 namespace capstan::ap {
@@ -54,6 +55,9 @@ struct TtlFlag {
 };
 struct SummaryFlag {
   static constexpr unsigned kLive = 1, kTombstones = 2, kAll = 3;
+};
+struct UpkeepFlag {
+  static constexpr unsigned kFreed = 1, kReserved = 2, kSnapshot = 4, kAll = 7;
 };
 struct StateFlag {
   static constexpr std::uint8_t kWhole = 1, kPart = 2, kString = 4, kAll = 7;
@@ -136,10 +140,12 @@ void KeyWriter::ttl(const KeyTtl& ttl, const KeyHead& head) {
 }
 
 void KeyWriter::upkeep(const KeyUpkeep& upkeep) {
-  vector(upkeep.freed);
-  number(upkeep.reserved.size());
+  number((upkeep.freed.empty() ? 0 : UpkeepFlag::kFreed) |
+         (upkeep.reserved.empty() ? 0 : UpkeepFlag::kReserved) |
+         (upkeep.snapshot ? UpkeepFlag::kSnapshot : 0));
+  if (!upkeep.freed.empty()) vector(upkeep.freed);
+  if (!upkeep.reserved.empty()) number(upkeep.reserved.size());
   for (const Dot& edge : upkeep.reserved) dot(edge);
-  number(upkeep.snapshot ? 1 : 0);
   if (!upkeep.snapshot) return;
   vector(upkeep.snapshot->seen);
   vector(upkeep.snapshot->cleared);
@@ -163,12 +169,12 @@ void KeyWriter::cells(const CellMap& cells) {
   }
 }
 
-void KeyWriter::cell(const KeyCell& cell) {
+void KeyWriter::cell(const KeyCell& cell, bool with_value) {
   const KeyRegister& reg = cell.reg;
   std::uint8_t flags = cell.slots.empty() ? 0 : CellFlag::kSlots;
   if (reg.tag.dot) flags |= CellFlag::kRegister;
   if (reg.deletes) flags |= CellFlag::kTombstone;
-  if (reg.value) flags |= CellFlag::kValue;
+  if (reg.value && with_value) flags |= CellFlag::kValue;
   if (reg.origin)
     flags |= reg.origin == reg.tag.dot ? CellFlag::kOwnOrigin : CellFlag::kOtherOrigin;
   number(flags);
@@ -178,7 +184,7 @@ void KeyWriter::cell(const KeyCell& cell) {
     dot(reg.tag.dot);
   }
   if ((flags & CellFlag::kOtherOrigin) != 0) dot(reg.origin);
-  if (reg.value) bytes(*reg.value);
+  if (reg.value && with_value) bytes(*reg.value);
   if (cell.slots.empty()) return;
   number(cell.slots.size());
   for (const KeySlot& one : cell.slots) slot(one);
@@ -205,10 +211,6 @@ void KeyWriter::slot(const KeySlot& slot) {
     bytes(narrow ? "" : sum.text());
     if (narrow) number(zigzag(*narrow));
   }
-}
-
-void KeyReader::require(bool holds) {
-  if (!holds) in_.reject();
 }
 
 std::uint64_t KeyReader::count() {
@@ -278,31 +280,33 @@ KeyHead KeyReader::head() {
   }
   require(strictly_ascends(writers, &KeyHead::Writer::actor));
   KeyHead head(std::move(writers), {});
-  for (std::uint64_t left = count(); left > 0 && in_.ok(); --left) {
-    KeyTtl one = ttl(head);
-    require(one.dot && one.dot.sequence <= head.writer(one.dot.actor).last &&
-            (head.ttls().empty() || head.ttls().back().dot < one.dot));
-    if (in_.ok()) head.insert(std::move(one));
-  }
+  for (std::uint64_t left = count(); left > 0 && in_.ok(); --left) ttl(head);
   return head;
 }
 
-KeyTtl KeyReader::ttl(const KeyHead& writers) {
-  KeyTtl ttl{dot(), unzigzag(number())};
+void KeyReader::ttl(KeyHead& head) {
+  const Dot write = dot();
+  require(write && write.sequence <= head.writer(write.actor).last &&
+          (head.ttls().empty() || head.ttls().back().dot < write));
+  KeyTtl& ttl = head.append_ttl();
+  ttl.dot = write;
+  ttl.deadline = unzigzag(number());
   const unsigned flags = read_flags(in_, TtlFlag::kAll);
   if ((flags & TtlFlag::kLease) != 0) ttl.lease = unzigzag(number());
   if ((flags & TtlFlag::kOwnString) != 0) ttl.string = ttl.dot;
   if ((flags & TtlFlag::kOtherString) != 0) ttl.string = dot();
-  ttl.held = (flags & TtlFlag::kHeld) != 0 ? spans() : writers.undeleted();
+  ttl.held = (flags & TtlFlag::kHeld) != 0 ? spans() : head.undeleted();
   if ((flags & TtlFlag::kExpires) != 0) ttl.expires = vector();
-  return ttl;
 }
 
-KeyUpkeep KeyReader::upkeep() {
-  KeyUpkeep upkeep{vector(), {}};
-  for (std::uint64_t left = count(); left > 0 && in_.ok(); --left) upkeep.reserved.push_back(dot());
-  if (read_flag(in_)) upkeep.snapshot = {vector(), vector(), vector()};
-  return upkeep;
+void KeyReader::upkeep(KeyUpkeep& empty) {
+  const unsigned flags = read_flags(in_, UpkeepFlag::kAll);
+  if ((flags & UpkeepFlag::kFreed) != 0) empty.freed = vector();
+  if ((flags & UpkeepFlag::kReserved) != 0) {
+    for (std::uint64_t left = count(); left > 0 && in_.ok(); --left)
+      empty.reserved.push_back(dot());
+  }
+  if ((flags & UpkeepFlag::kSnapshot) != 0) empty.snapshot = {vector(), vector(), vector()};
 }
 
 CellSummary KeyReader::summary() {
@@ -313,22 +317,25 @@ CellSummary KeyReader::summary() {
   return summary;
 }
 
-CellMap KeyReader::cells() {
-  CellMap all;
+void KeyReader::cells(KeyState& state) {
+  const auto is_listed = [&](const Dot& dot) {
+    return dot.sequence <= state.head.writer(dot.actor).last;
+  };
   ByteView previous;
   for (std::uint64_t left = count(); left > 0 && in_.ok(); --left) {
     SlicedTask::count_work();
     const ByteView element = bytes();
-    require(element.size() <= kRowNameBytesMax && (all.size() == 0 || previous < element));
-    all.set(element, cell());
+    require(element.size() <= kRowNameBytesMax && (state.cells.size() == 0 || previous < element));
+    KeyCell one = cell();
+    require(state.covers(element) && is_listed(one.reg.tag.dot) &&
+            std::ranges::all_of(one.slots, is_listed, &KeySlot::dot));
+    state.cells.set(element, std::move(one));
     previous = element;
   }
-  return all;
 }
 
-KeyCell KeyReader::cell() {
-  KeyCell cell;
-  KeyRegister& reg = cell.reg;
+void KeyReader::cell(KeyCell& empty) {
+  KeyRegister& reg = empty.reg;
   const std::uint8_t flags = read_flags(in_, CellFlag::kAll);
   const auto has = [flags](std::uint8_t flag) { return (flags & flag) != 0; };
   if (has(CellFlag::kRegister)) {
@@ -337,16 +344,15 @@ KeyCell KeyReader::cell() {
     reg.deletes = has(CellFlag::kTombstone);
     if (has(CellFlag::kOwnOrigin)) reg.origin = reg.tag.dot;
     if (has(CellFlag::kOtherOrigin)) reg.origin = dot();
-    if (has(CellFlag::kValue)) reg.value = bytes();
+    if (has(CellFlag::kValue)) reg.value.emplace(bytes());
     require(!reg.deletes || !reg.value);
   } else {
     require(flags == CellFlag::kSlots);
   }
   for (std::uint64_t left = has(CellFlag::kSlots) ? count() : 0; left > 0 && in_.ok(); --left) {
-    cell.slots.push_back(slot());
+    empty.slots.push_back(slot());
   }
-  require(!cell.empty() && strictly_ascends(cell.slots, &KeySlot::actor));
-  return cell;
+  require(!empty.empty() && strictly_ascends(empty.slots, &KeySlot::actor));
 }
 
 KeySlot KeyReader::slot() {
@@ -390,6 +396,19 @@ void KeyWriter::state(const KeyState& state) {
   cells(state.cells);
 }
 
+void KeyWriter::state(const KeyChanges& changes) {
+  number(0);
+  head(changes.head());
+  const std::size_t count_at = body_.reserve_number();
+  std::size_t count = 0;
+  changes.each([&](ByteView element, const KeyCell& one, bool with_value) {
+    bytes(element);
+    cell(one, with_value);
+    ++count;
+  });
+  body_.set_number(count_at, count);
+}
+
 KeyPart KeyReader::part(bool has_string) {
   KeyPart part{std::string(bytes()), std::string(bytes())};
   if (has_string) part.string = cell().reg;
@@ -398,34 +417,20 @@ KeyPart KeyReader::part(bool has_string) {
   return part;
 }
 
-KeyState KeyReader::state() {
+void KeyReader::state(KeyState& empty) {
   const std::uint8_t flags = read_flags(in_, StateFlag::kAll);
-  std::optional<KeyPart> range;
-  if (flags > StateFlag::kWhole) range = part((flags & StateFlag::kString) != 0);
-  KeyState state{head(), cells(), (flags & StateFlag::kWhole) != 0, std::move(range)};
-  for (const auto& [element, one] : state.cells) {
-    const auto is_listed = [&](const Dot& dot) {
-      return dot.sequence <= state.head.writer(dot.actor).last;
-    };
-    require(state.covers(element) && is_listed(one.reg.tag.dot) &&
-            std::ranges::all_of(one.slots, is_listed, &KeySlot::dot));
-  }
-  return state;
-}
-
-std::string pack_key(const KeyState& state) {
-  KeyContext context;
-  ByteBuffer head, body;
-  KeyWriter(body, context).state(state);
-  context.write(head);
-  return concat(head.bytes(), body.bytes());
+  empty.is_whole = (flags & StateFlag::kWhole) != 0;
+  if (flags > StateFlag::kWhole) empty.part = part((flags & StateFlag::kString) != 0);
+  empty.head = head();
+  cells(empty);
 }
 
 Result<KeyState> unpack_key(ByteView bytes) {
   Reader message(bytes);
   const KeyContext context = KeyContext::read(message);
   KeyReader in(message.raw(message.left()), context);
-  KeyState state = in.state();
+  KeyState state;
+  in.state(state);
   if (!message.ok() || !in.done()) return fail(ErrorCode::kMalformed, "key state");
   return state;
 }

@@ -13,6 +13,7 @@
 
 #include "ap/wire/key_context.h"
 #include "core/util/coding.h"
+#include "core/util/concat.h"
 #include "core/util/result.h"
 #include "crdt/key/key.h"
 
@@ -27,9 +28,11 @@ class KeyWriter {
   void fixed(std::uint64_t value) { body_.fixed(value); }
   void bytes(ByteView value) { body_.field(value); }
   void state(const KeyState& state);
+  // As state() for the delta that has these changes.
+  void state(const KeyChanges& changes);
   void head(const KeyHead& head);
   void upkeep(const KeyUpkeep& upkeep);
-  void cell(const KeyCell& cell);
+  void cell(const KeyCell& cell, bool with_value = true);
   void cells(const CellMap& cells);
   void summary(const CellSummary& summary);
 
@@ -52,17 +55,23 @@ class KeyReader {
   std::uint64_t number() { return in_.varint(); }
   std::uint64_t fixed() { return in_.u64(); }
   ByteView bytes() { return in_.bytes(); }
-  KeyState state();
+  void state(KeyState& empty);
   KeyHead head();
-  KeyUpkeep upkeep();
-  KeyCell cell();
-  CellMap cells();
+  void upkeep(KeyUpkeep& empty);
+  void cell(KeyCell& empty);
+  KeyCell cell() {
+    KeyCell one;
+    cell(one);
+    return one;
+  }
   CellSummary summary();
 
   bool done() const { return in_.done(); }
 
  private:
-  void require(bool holds);
+  void require(bool holds) {
+    if (!holds) in_.reject();
+  }
   std::uint64_t count();
   Sequence sequence();
   Sequence before(Sequence last);
@@ -70,8 +79,9 @@ class KeyReader {
   Dot dot();
   VersionVector vector();
   DotSpans spans();
-  KeyTtl ttl(const KeyHead& writers);
+  void ttl(KeyHead& head);
   KeyPart part(bool has_string);
+  void cells(KeyState& state);
   KeySlot slot();
   Amount amount();
 
@@ -79,7 +89,15 @@ class KeyReader {
   const KeyContext& context_;
 };
 
-std::string pack_key(const KeyState& state);
+// Also takes KeyChanges.
+template <class State = KeyState>
+std::string pack_key(const State& state) {
+  KeyContext context;
+  ByteBuffer head, body;
+  KeyWriter(body, context).state(state);
+  context.write(head);
+  return concat(head.bytes(), body.bytes());
+}
 // kMalformed.
 Result<KeyState> unpack_key(ByteView bytes);
 

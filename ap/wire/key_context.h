@@ -4,8 +4,8 @@
 
 #include "ap/wire/byte_buffer.h"
 #include "core/util/coding.h"
+#include "core/util/short_list.h"
 #include "crdt/kernel_lww.h"
-#include "crdt/key/short_list.h"
 
 namespace capstan::ap {
 

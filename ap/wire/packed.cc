@@ -80,7 +80,8 @@ constexpr unsigned kKeyUpdate = 64, kSliceHasKeys = 32;
 
 std::shared_ptr<const KeyState> read_key_state(Reader& in, const KeyContext& context) {
   KeyReader body(in.bytes(), context);
-  auto state = std::make_shared<const KeyState>(body.state());
+  auto state = std::make_shared<KeyState>();
+  body.state(*state);
   SlicedTask::count_work(state->cells.size());
   if (!body.done() || state->head.writers().empty()) in.reject();
   return state;
@@ -335,11 +336,15 @@ void DeltaPacker::add_head(unsigned flags, Stamp stamp, ByteView key) {
   updates_.append(head.bytes()).append(key);
 }
 
-std::size_t DeltaPacker::add(ByteView key, const KeyState& state, Stamp stamp, bool ends) {
+std::size_t DeltaPacker::add(ByteView key, const KeyChanges& changes, Stamp stamp, bool ends) {
+  KeyWriter(state_, context_).state(changes);
+  return add_state(key, stamp, ends);
+}
+
+std::size_t DeltaPacker::add_state(ByteView key, Stamp stamp, bool ends) {
   constexpr std::size_t kKeptBytesMax = std::size_t{64} << 10;
   const std::size_t before = updates_.size();
   add_head(kKeyUpdate | (ends ? 16U : 0), stamp, key);
-  KeyWriter(state_, context_).state(state);
   put_bytes(updates_, state_.bytes());
   if (state_.size() > kKeptBytesMax) state_ = ByteBuffer();
   state_.clear();
@@ -349,7 +354,8 @@ std::size_t DeltaPacker::add(ByteView key, const KeyState& state, Stamp stamp, b
 
 void DeltaPacker::add(const Update& u, ByteView key, ByteView value) {
   if (u.state) {
-    add(key, *u.state, u.stamp, u.ends);
+    KeyWriter(state_, context_).state(*u.state);
+    add_state(key, u.stamp, u.ends);
     return;
   }
   const unsigned flags = (u.deletes ? 1U : 0) | (u.counter.empty() ? 0 : 2U) | (u.counts ? 4U : 0) |

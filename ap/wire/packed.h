@@ -16,6 +16,10 @@
 #include "core/util/coding.h"
 #include "core/util/result.h"
 
+namespace capstan {
+class KeyChanges;  // crdt/key/key.h
+}
+
 namespace capstan::ap {
 
 // Numbers are on the wire; never reuse one.
@@ -77,12 +81,13 @@ class DeltaPacker {
   // `key` and `value` replace those of the update.
   void add(const Update& update, ByteView key, ByteView value);
   // For the delta of a key. Returns its size.
-  std::size_t add(ByteView key, const KeyState& state, Stamp stamp, bool ends);
+  std::size_t add(ByteView key, const KeyChanges& changes, Stamp stamp, bool ends);
   // Ignores `delta.updates`. Requires one add() for each of its dots, and starts the next delta.
   std::string finish(const Delta& delta);
 
  private:
   void add_head(unsigned flags, Stamp stamp, ByteView key);
+  std::size_t add_state(ByteView key, Stamp stamp, bool ends);
 
   std::string updates_;
   ByteBuffer state_;    // empty between two calls

@@ -111,7 +111,9 @@ void Memtable::store(Row& row, std::optional<ByteView> value) {
   if (!value) return;
   if (value->size() > row.capacity) {
     // A row that grew once grows again: counters and ladders do so by a byte or two.
-    const std::size_t spare = row.data == nullptr ? 0 : value->size() / 4;
+    // The head of an AP key grows by a few bytes with its first renewal.
+    const std::size_t first_spare = row.space == Space::kNow && value->size() > 128 ? 16 : 0;
+    const std::size_t spare = row.data == nullptr ? first_spare : value->size() / 4;
     row.capacity = static_cast<std::uint32_t>(value->size() + spare);
     row.data = allocate(row.capacity);
   }

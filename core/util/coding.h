@@ -68,42 +68,31 @@ inline void put_name(std::string& out, ByteView name) {
 
 class Reader {
  public:
-  explicit Reader(ByteView bytes) : rest_(bytes) {}
+  explicit Reader(ByteView bytes) : at_(bytes.data()), end_(at_ + bytes.size()), limit_(end_) {}
 
   std::uint8_t u8() { return fixed<std::uint8_t>(); }
   std::uint32_t u32() { return fixed<std::uint32_t>(); }
   std::uint64_t u64() { return fixed<std::uint64_t>(); }
   std::uint64_t u64_be() { return std::byteswap(u64()); }
   std::uint64_t varint() {
-    if (ok_ && !rest_.empty() && static_cast<std::uint8_t>(rest_.front()) < 0x80) return u8();
-    std::uint64_t v = 0;
-    for (std::size_t i = 0; ok_ && i < rest_.size(); ++i) {
-      const auto byte = static_cast<std::uint8_t>(rest_[i]);
-      if (i == 9 && byte > 1) break;  // would not fit 64 bits
-      v |= static_cast<std::uint64_t>(byte & 0x7f) << 7 * i;
-      if (byte >= 0x80) continue;
-      rest_.remove_prefix(i + 1);
-      return v;
-    }
-    ok_ = false;
-    return 0;
+    if (at_ == limit_ || static_cast<std::uint8_t>(*at_) >= 0x80) return long_varint();
+    return static_cast<std::uint8_t>(*at_++);
   }
   // A view into what was given; length checked against what is left.
   ByteView bytes() { return raw(varint()); }
   ByteView raw(std::uint64_t size) {
-    if (!ok_ || size > rest_.size()) {
-      ok_ = false;
+    if (size > readable()) {
+      reject();
       return {};
     }
-    ByteView out = rest_.substr(0, size);
-    rest_.remove_prefix(size);
-    return out;
+    at_ += size;
+    return {at_ - size, size};
   }
   // As put_name() has it.
   std::string name() {
     std::string out;
     while (ok_) {
-      const std::size_t size = rest_.find('\0');
+      const std::size_t size = ByteView(at_, left()).find('\0');
       out += raw(size);
       if (raw(1).empty() || u8() == 1) break;
       out += '\0';
@@ -112,24 +101,58 @@ class Reader {
   }
   // How many items may follow if each takes at least `bytes_each`: bounds a reserve().
   bool plausible(std::uint64_t count, std::uint64_t bytes_each = 1) {
-    if (ok_ && count > rest_.size() / bytes_each) ok_ = false;
+    if (count > left() / bytes_each) reject();
     return ok_;
   }
 
   bool ok() const { return ok_; }
-  bool done() const { return ok_ && rest_.empty(); }
-  std::size_t left() const { return rest_.size(); }
-  void reject() { ok_ = false; }
+  bool done() const { return ok_ && at_ == end_; }
+  std::size_t left() const { return static_cast<std::size_t>(end_ - at_); }
+  void reject() {
+    ok_ = false;
+    limit_ = at_;
+  }
 
  private:
+  std::size_t readable() const { return static_cast<std::size_t>(limit_ - at_); }
   template <class T>
   T fixed() {
     T v{};
-    const ByteView from = raw(sizeof v);
-    if (ok_) std::memcpy(&v, from.data(), sizeof v);
+    if (sizeof v > readable()) {
+      reject();
+      return v;
+    }
+    std::memcpy(&v, at_, sizeof v);
+    at_ += sizeof v;
     return v;
   }
-  ByteView rest_;
+  [[gnu::noinline]] std::uint64_t long_varint() {
+    constexpr std::uint64_t kHighBits = 0x8080'8080'8080'8080;
+    std::uint64_t v = kHighBits;
+    if (readable() >= sizeof v) std::memcpy(&v, at_, sizeof v);
+    if (const std::uint64_t ends = ~v & kHighBits; ends != 0) {
+      // The number ends within these eight bytes. Each step joins neighbouring groups of bits.
+      at_ += std::countr_zero(ends) / 8 + 1;
+      v &= (ends ^ (ends - 1)) & ~kHighBits;
+      v = (v & 0x007f'007f'007f'007f) | (v & 0x7f00'7f00'7f00'7f00) >> 1;
+      v = (v & 0x0000'3fff'0000'3fff) | (v & 0x3fff'0000'3fff'0000) >> 2;
+      return (v & 0x0fff'ffff) | (v >> 32) << 28;
+    }
+    v = 0;
+    for (std::size_t i = 0; i < readable(); ++i) {
+      const auto byte = static_cast<std::uint8_t>(at_[i]);
+      if (i == 9 && byte > 1) break;  // would not fit 64 bits
+      v |= static_cast<std::uint64_t>(byte & 0x7f) << 7 * i;
+      if (byte >= 0x80) continue;
+      at_ += i + 1;
+      return v;
+    }
+    reject();
+    return 0;
+  }
+
+  const char *at_, *end_;
+  const char* limit_;  // equals at_ after a failure, and end_ before
   bool ok_ = true;
 };
 

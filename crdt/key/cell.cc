@@ -29,19 +29,19 @@ void join_slot(KeySlot& ours, const KeySlot& theirs) {
 }
 
 // A replica that has seen a write and does not hold it has replaced or collected it.
-void join_register(KeyRegister& ours, const KeyRegister& theirs, const VersionVector& we_saw,
-                   const VersionVector& they_saw) {
+KeyRegister joined_register(const KeyRegister& ours, const KeyRegister& theirs,
+                            const VersionVector& we_saw, const VersionVector& they_saw) {
   if (ours.tag == theirs.tag) {
-    if (!ours.value) ours.value = theirs.value;
     // A converted edit can lack its origin on one side.
+    Dot origin = ours.origin;
     if (theirs.origin != theirs.tag.dot) {
-      ours.origin =
-          ours.origin == ours.tag.dot ? theirs.origin : std::min(ours.origin, theirs.origin);
+      origin = origin == ours.tag.dot ? theirs.origin : std::min(origin, theirs.origin);
     }
-    return;
+    return {ours.tag, origin, ours.deletes, ours.value ? ours.value : theirs.value};
   }
-  if (they_saw.covers(ours.tag.dot)) ours = {};
-  if (!we_saw.covers(theirs.tag.dot) && ours.tag < theirs.tag) ours = theirs;
+  const bool is_replaced = they_saw.covers(ours.tag.dot);
+  if (!we_saw.covers(theirs.tag.dot) && (is_replaced || ours.tag < theirs.tag)) return theirs;
+  return is_replaced ? KeyRegister() : ours;
 }
 
 }  // namespace
@@ -63,10 +63,9 @@ const KeySlot* KeyCell::find(const Actor& actor) const {
   return at == slots.end() ? nullptr : &*at;
 }
 
-bool KeyCell::exists(const DotSpans& visible) const {
-  return reg.is_shown(visible) || std::ranges::any_of(slots, [&](const KeySlot& slot) {
-           return slot.floor(visible) < slot.last;
-         });
+bool KeyCell::has_increments(const DotSpans& visible) const {
+  return std::ranges::any_of(slots,
+                             [&](const KeySlot& slot) { return slot.floor(visible) < slot.last; });
 }
 
 CellContents KeyCell::read(const DotSpans& visible) const {
@@ -118,18 +117,19 @@ void KeyCell::reset(const Dot& dot) {
   for (KeySlot& slot : slots) slot.removed = slot.last;
 }
 
-void KeyCell::join(const KeyCell& other, const VersionVector& we_saw,
-                   const VersionVector& they_saw) {
-  join_register(reg, other.reg, we_saw, they_saw);
-  std::erase_if(slots, [&](const KeySlot& ours) {
+KeyCell KeyCell::joined(const KeyCell& other, const VersionVector& we_saw,
+                        const VersionVector& they_saw) const {
+  KeyCell cell{joined_register(reg, other.reg, we_saw, they_saw), slots};
+  std::erase_if(cell.slots, [&](const KeySlot& ours) {
     return other.find(ours.actor) == nullptr && they_saw.covers(ours.dot());
   });
   for (const KeySlot& theirs : other.slots) {
     const bool is_collected = find(theirs.actor) == nullptr && we_saw.covers(theirs.dot());
     if (!is_collected || key_mutants::collected_slot_returns) {
-      join_slot(slot_of(slots, theirs.actor), theirs);
+      join_slot(slot_of(cell.slots, theirs.actor), theirs);
     }
   }
+  return cell;
 }
 
 void KeyCell::compact(std::span<const Dot> edges) {

@@ -83,7 +83,10 @@ struct KeyCell {
   std::vector<KeySlot> slots;  // by actor
 
   bool empty() const { return !reg.tag.dot && slots.empty(); }
-  bool exists(const DotSpans& visible) const;
+  bool exists(const DotSpans& visible) const {
+    return reg.is_shown(visible) || (!slots.empty() && has_increments(visible));
+  }
+  bool has_increments(const DotSpans& visible) const;
   CellContents read(const DotSpans& visible) const;
   CellContents read_counter(const DotSpans& visible) const;  // without the value
   const KeySlot* find(const Actor& actor) const;
@@ -96,7 +99,11 @@ struct KeyCell {
   void reset(const Dot& dot);
 
   // Commutative, associative and idempotent. The vectors are those of the two replicas.
-  void join(const KeyCell& other, const VersionVector& we_saw, const VersionVector& they_saw);
+  KeyCell joined(const KeyCell& other, const VersionVector& we_saw,
+                 const VersionVector& they_saw) const;
+  void join(const KeyCell& other, const VersionVector& we_saw, const VersionVector& they_saw) {
+    *this = joined(other, we_saw, they_saw);
+  }
   // Drops the totals that C2 does not need.
   void compact(std::span<const Dot> edges);
   // Drops the tombstones that `stable` covers, and the writes that `deleted` covers.

@@ -32,7 +32,7 @@ const KeyCell& CellMap::get(std::string_view element) const {
   return at == cells_.end() ? kEmpty : at->second;
 }
 
-void CellMap::set(std::string_view element, KeyCell cell) {
+void CellMap::set(std::string_view element, KeyCell&& cell) {
   const auto at = cells_.lower_bound(element);
   if (at == cells_.end() || at->first != element) {
     if (!cell.empty()) cells_.emplace_hint(at, element, std::move(cell));

@@ -43,7 +43,7 @@ class KeyCells {
   // Returns an empty cell for an unknown element. The reference is valid until the next set().
   virtual const KeyCell& get(std::string_view element) const = 0;
   // An empty cell removes the element.
-  virtual void set(std::string_view element, KeyCell cell) = 0;
+  virtual void set(std::string_view element, KeyCell&& cell) = 0;
   // Visits at least the cells from `first` on that the filter accepts, in ascending order.
   virtual void scan(std::string_view first, const Filter& filter, const Visitor& visit) const = 0;
   // It is exact for the writes that the filter of a complete scan has looked for.
@@ -55,7 +55,7 @@ class KeyCells {
 class CellMap final : public KeyCells {
  public:
   const KeyCell& get(std::string_view element) const override;
-  void set(std::string_view element, KeyCell cell) override;
+  void set(std::string_view element, KeyCell&& cell) override;
   void scan(std::string_view first, const Filter& filter, const Visitor& visit) const override;
   CellSummary summary() const override;
   std::size_t count(const DotSpans& visible) const override;

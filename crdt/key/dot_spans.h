@@ -7,7 +7,7 @@
 #include <cstddef>
 #include <utility>
 
-#include "crdt/key/short_list.h"
+#include "core/util/short_list.h"
 #include "crdt/version_vector.h"
 
 namespace capstan {
@@ -31,6 +31,7 @@ class DotSpans {
     for (const auto& [actor, last] : vector.entries()) spans_.push_back({actor, {}, last});
   }
 
+  void clear() { spans_.clear(); }
   // The span must follow all others, with a gap.
   void append(const DotSpan& span) {
     if (!span.empty()) spans_.push_back(span);

@@ -21,8 +21,9 @@ void join_ttl(KeyTtl& ours, const KeyTtl& theirs) {
 }  // namespace
 
 KeyHead::Writer& KeyHead::listed(const Actor& actor) {
-  const auto at = std::ranges::lower_bound(writers_, actor, {}, &Writer::actor);
-  return at != writers_.end() && at->actor == actor ? *at : writers_.insert(at, {actor});
+  Writers& all = changed_writers();
+  if (Writer* at = std::ranges::find(all, actor, &Writer::actor); at != all.end()) return *at;
+  return all.insert(std::ranges::lower_bound(all, actor, {}, &Writer::actor), {actor});
 }
 
 const KeyTtl* KeyHead::find(const Dot& ttl) const {
@@ -49,16 +50,11 @@ bool KeyHead::has_expiry() const {
   return has;
 }
 
-bool KeyHead::is_settled(KeyClock clock) const {
-  return std::ranges::all_of(ttls_, [&](const KeyTtl& ttl) {
-    return ttl.deadline > clock.now && !ttl.is_unverified_expiry();
-  });
-}
-
-void KeyHead::insert(KeyTtl ttl) {
+void KeyHead::insert(KeyTtl&& ttl) {
   CAPSTAN_ASSERT(find(ttl.dot) == nullptr);
+  if (ttls_.empty()) return changed_ttls().push_back(std::move(ttl));
   const auto at = std::ranges::lower_bound(ttls_, ttl.dot, {}, &KeyTtl::dot);
-  ttls_.insert(at, std::move(ttl));
+  changed_ttls().insert(at, std::move(ttl));
 }
 
 VersionVector KeyHead::positions(Sequence Writer::* position) const {
@@ -68,21 +64,27 @@ VersionVector KeyHead::positions(Sequence Writer::* position) const {
 }
 
 void KeyHead::raise(Sequence Writer::* position, const VersionVector& to) {
-  for (Writer& one : writers_) {
+  for (Writer& one : changed_writers()) {
     one.*position = std::max(one.*position, std::min(to.of(one.actor), one.last));
   }
 }
 
-DotSpans KeyHead::undeleted() const {
-  DotSpans all;
-  for (const Writer& one : writers_) all.append({one.actor, one.cleared, one.last});
-  return all;
+// Without an expiry, a TTL holds only writes that are visible anyway.
+const DotSpans& KeyHead::find_visible() const {
+  DotSpans& spans = visible_.spans;
+  if (has_expiry() || key_mutants::renewal_beats_delete) {
+    spans = spans_with_ttls(false);
+  } else {
+    spans.clear();
+    for (const Writer& one : writers_) spans.append({one.actor, one.cleared, one.last});
+  }
+  visible_.is_known = true;
+  return spans;
 }
 
-// Without an expiry, a TTL holds only writes that are visible anyway.
-DotSpans KeyHead::spans(bool ignores_unverified) const {
-  return has_expiry() || key_mutants::renewal_beats_delete ? spans_with_ttls(ignores_unverified)
-                                                           : undeleted();
+DotSpans KeyHead::retained() const {
+  return std::ranges::any_of(ttls_, &KeyTtl::is_unverified_expiry) ? spans_with_ttls(true)
+                                                                   : visible();
 }
 
 DotSpans KeyHead::spans_with_ttls(bool ignores_unverified) const {
@@ -174,14 +176,14 @@ void KeyHead::record_conversion(const Dot& dot) {
 
 void KeyHead::clear(const VersionVector& writes) {
   raise(&Writer::cleared, writes);
-  std::erase_if(ttls_, [&](const KeyTtl& ttl) { return writes.covers(ttl.dot); });
+  std::erase_if(changed_ttls(), [&](const KeyTtl& ttl) { return writes.covers(ttl.dot); });
 }
 
 void KeyHead::remove_ttls() {
-  std::erase_if(ttls_, [](const KeyTtl& ttl) { return !ttl.is_unverified_expiry(); });
+  std::erase_if(changed_ttls(), [](const KeyTtl& ttl) { return !ttl.is_unverified_expiry(); });
 }
 
-void KeyHead::renew(KeyTtl ttl) {
+void KeyHead::renew(KeyTtl&& ttl) {
   CAPSTAN_ASSERT(!ttl.is_unverified_expiry());
   ttl.held = visible();
   if (key_mutants::renewal_holds_expired) {
@@ -197,7 +199,7 @@ void KeyHead::expire(KeyTtl expiry, KeyClock clock) {
   CAPSTAN_ASSERT(expiry.is_unverified_expiry());
   CAPSTAN_ASSERT(expiry.deadline <= clock.now);
   const VersionVector writes = expiry.expires;
-  std::erase_if(ttls_, [&](const KeyTtl& ttl) {
+  std::erase_if(changed_ttls(), [&](const KeyTtl& ttl) {
     if (!writes.covers(ttl.dot) && ttl.dot != expiry.dot) return false;
     for (const DotSpan& span : ttl.held) expiry.held.add(span);
     if (!ttl.is_unverified_expiry()) return true;
@@ -212,10 +214,10 @@ void KeyHead::expire(KeyTtl expiry, KeyClock clock) {
 
 void KeyHead::verify(KeyClock clock) {
   if (key_mutants::unverified_clock_trusted) clock.earliest = clock.now;
-  for (KeyTtl& ttl : ttls_) {
+  for (KeyTtl& ttl : changed_ttls()) {
     if (ttl.deadline > clock.now && !key_mutants::early_expiry_stays) ttl.expires = {};
   }
-  std::erase_if(ttls_, [&](const KeyTtl& ttl) {
+  std::erase_if(changed_ttls(), [&](const KeyTtl& ttl) {
     if (!ttl.is_unverified_expiry() || ttl.deadline > clock.earliest) return false;
     raise(&Writer::expired, ttl.expires);
     return true;
@@ -230,13 +232,13 @@ void KeyHead::join(const KeyHead& other, const VersionVector& we_saw,
     raise_to(&Writer::last, &Writer::expired, &Writer::cleared, &Writer::counted, &Writer::deleted,
              &Writer::repaired, &Writer::converted);
   }
-  std::erase_if(ttls_, [&](const KeyTtl& ours) {
+  std::erase_if(changed_ttls(), [&](const KeyTtl& ours) {
     return they_saw.covers(ours.dot) && other.find(ours.dot) == nullptr;
   });
   for (const KeyTtl& theirs : other.ttls_) {
-    const auto ours = std::ranges::find(ttls_, theirs.dot, &KeyTtl::dot);
+    const auto ours = std::ranges::find(changed_ttls(), theirs.dot, &KeyTtl::dot);
     if (ours == ttls_.end()) {
-      if (!we_saw.covers(theirs.dot)) insert(theirs);
+      if (!we_saw.covers(theirs.dot)) insert(KeyTtl(theirs));
     } else if (*ours != theirs) {
       join_ttl(*ours, theirs);
     }
@@ -244,11 +246,10 @@ void KeyHead::join(const KeyHead& other, const VersionVector& we_saw,
 }
 
 void KeyHead::forget(const VersionVector& deleted, const DotSpans& stored) {
-  const auto forgotten = std::ranges::remove_if(writers_, [&](const Writer& one) {
+  changed_writers().erase_if([&](const Writer& one) {
     return deleted.covers({one.actor, one.last}) &&
            std::ranges::count(stored, one.actor, &DotSpan::actor) == 0;
   });
-  writers_.erase(forgotten.begin(), forgotten.end());
 }
 
 }  // namespace capstan

@@ -71,17 +71,17 @@ class KeyHead {
 
   using Writers = ShortList<Writer, 3>;
 
-  KeyHead() = default;
+  KeyHead() {}  // NOLINT(modernize-use-equals-default): as in ShortList
   // Both must be sorted.
-  KeyHead(Writers writers, std::vector<KeyTtl> ttls)
+  KeyHead(Writers&& writers, std::vector<KeyTtl> ttls)
       : writers_(std::move(writers)), ttls_(std::move(ttls)) {}
 
   const Writers& writers() const { return writers_; }        // by actor
   const std::vector<KeyTtl>& ttls() const { return ttls_; }  // by dot
   // Zeros if it is not listed.
   Writer writer(const Actor& actor) const {
-    const Writer* at = std::ranges::lower_bound(writers_, actor, {}, &Writer::actor);
-    return at != writers_.end() && at->actor == actor ? *at : Writer{actor};
+    const Writer* at = std::ranges::find(writers_, actor, &Writer::actor);
+    return at != writers_.end() ? *at : Writer{actor};
   }
   VersionVector seen() const { return positions(&Writer::last); }
   VersionVector cleared() const { return positions(&Writer::cleared); }
@@ -94,13 +94,22 @@ class KeyHead {
   // Whether an expiry, verified or not, is listed.
   bool has_expiry() const;
   // Whether the clock leaves the head as it is, whichever TTL decides.
-  bool is_settled(KeyClock clock) const;
+  bool is_settled(KeyClock clock) const {
+    return std::ranges::all_of(ttls_, [&](const KeyTtl& ttl) {
+      return ttl.deadline > clock.now && !ttl.is_unverified_expiry();
+    });
+  }
 
   // The writes that no delete has seen. All of them are visible if no expiry is listed.
-  DotSpans undeleted() const;
-  DotSpans visible() const { return spans(false); }
+  DotSpans undeleted() const {
+    DotSpans all;
+    for (const Writer& one : writers_) all.append({one.actor, one.cleared, one.last});
+    return all;
+  }
+  // The reference is valid until the head changes.
+  const DotSpans& visible() const { return visible_.is_known ? visible_.spans : find_visible(); }
   // Also the writes that only an unverified expiry hides. A replica must keep their values.
-  DotSpans retained() const { return spans(true); }
+  DotSpans retained() const;
   // For each actor, the position before its first retained write.
   VersionVector hidden_prefix() const;
   // The positions from which an actor's increments can count. A counter needs its total at each.
@@ -119,11 +128,13 @@ class KeyHead {
   void record_conversion(const Dot& dot);
   void clear(const VersionVector& writes);
   // Adds a TTL as it is, beside the others.
-  void insert(KeyTtl ttl);
+  void insert(KeyTtl&& ttl);
+  // For a decoder, which must give the new TTL a greater dot than the others have.
+  KeyTtl& append_ttl() { return changed_ttls().emplace_back(); }
   // Removes the TTLs, and keeps the unverified expiries.
   void remove_ttls();
   // Replaces the TTLs. The new one holds all visible writes.
-  void renew(KeyTtl ttl);
+  void renew(KeyTtl&& ttl);
   // Replaces the TTLs among the expired writes. The expiry stays unverified if the clock is.
   void expire(KeyTtl expiry, KeyClock clock);
   // Decides the unverified expiries that the clock can decide.
@@ -137,14 +148,38 @@ class KeyHead {
   friend bool operator==(const KeyHead&, const KeyHead&) = default;
 
  private:
+  // A command asks for the visible writes many times. They are no part of the state.
+  struct VisibleCache {
+    VisibleCache() {}  // NOLINT(modernize-use-equals-default): as in ShortList
+    VisibleCache(const VisibleCache& /*other*/) noexcept {}
+    VisibleCache& operator=(const VisibleCache& /*other*/) noexcept {
+      is_known = false;
+      return *this;
+    }
+    friend bool operator==(const VisibleCache& /*a*/, const VisibleCache& /*b*/) { return true; }
+
+    DotSpans spans;
+    bool is_known = false;
+  };
+
+  // Every change goes through one of these two.
+  Writers& changed_writers() {
+    visible_.is_known = false;
+    return writers_;
+  }
+  std::vector<KeyTtl>& changed_ttls() {
+    visible_.is_known = false;
+    return ttls_;
+  }
   Writer& listed(const Actor& actor);
   VersionVector positions(Sequence Writer::* position) const;
   void raise(Sequence Writer::* position, const VersionVector& to);
-  DotSpans spans(bool ignores_unverified) const;
+  const DotSpans& find_visible() const;
   DotSpans spans_with_ttls(bool ignores_unverified) const;
 
   Writers writers_;
   std::vector<KeyTtl> ttls_;
+  mutable VisibleCache visible_;
 };
 
 }  // namespace capstan

@@ -103,6 +103,13 @@ void add_to_delta(KeyState& delta, std::string_view element, const KeyCell& cell
       {{reg.tag, reg.origin, reg.deletes, has_value ? std::nullopt : reg.value}, cell.slots});
 }
 
+// A delta that changes only the TTL of a string repeats its register. The join would copy the
+// value.
+bool repeats_value(const KeyCell& ours, const KeyCell& theirs) {
+  return ours.reg.value && ours.reg.tag == theirs.reg.tag && ours.reg.origin == theirs.reg.origin &&
+         ours.slots.empty() && theirs.slots.empty();
+}
+
 bool has_old_totals(const KeyCell& cell) {
   return std::ranges::any_of(cell.slots,
                              [](const KeySlot& slot) { return slot.totals.size() > 1; });
@@ -220,25 +227,18 @@ KeyState key_delta(const KeyHead& head, const KeyCells& cells, const VersionVect
   return KeyCursor{false}.read(head, cells, vector, std::numeric_limits<std::size_t>::max());
 }
 
-KeyState key_delta(const KeyHead& head, const KeyCells& cells, const VersionVector& vector,
-                   std::span<const std::string> elements) {
-  KeyState delta{head, {}, false};
-  add_to_delta(delta, kOwnCell, cells.get(kOwnCell), vector);
-  for (const std::string& element : elements) {
-    if (element != kOwnCell) add_to_delta(delta, element, cells.get(element), vector);
+KeyView::KeyView(const KeyHead& head, const KeyCells& cells, KeyClock clock) : cells_(cells) {
+  if (head.is_settled(clock) || key_mutants::read_waits_for_expiry) {
+    read_head(head);
+  } else {
+    read_head(settled_head(verified_root(head, cells, clock), {}, clock));
   }
-  return delta;
 }
 
-KeyView::KeyView(const KeyHead& head, const KeyCells& cells, KeyClock clock)
-    : KeyView(head.is_settled(clock) || key_mutants::read_waits_for_expiry
-                  ? head
-                  : settled_head(verified_root(head, cells, clock), {}, clock),
-              cells) {}
-
-KeyView::KeyView(const KeyHead& head, const KeyCells& cells)
-    : cells_(cells), visible_(head.visible()) {
-  if (const KeyTtl* ttl = head.deciding_ttl(cells.get(kOwnCell).reg)) {
+void KeyView::read_head(const KeyHead& head) {
+  visible_ = head.visible();
+  if (head.ttls().empty()) return;
+  if (const KeyTtl* ttl = head.deciding_ttl(cells_.get(kOwnCell).reg)) {
     deadline_ = ttl->deadline;
     lease_ = ttl->lease;
   }
@@ -333,8 +333,8 @@ void ReplicatedKey::join_successor(const Arrival& arrival) {
   narrow_snapshot();
   for (const auto& [element, other] : arrival.state.cells) {
     const KeyCell& ours = cells_.get(element);
-    KeyCell cell = ours;
-    cell.join(other, arrival.we_saw, arrival.they_saw);
+    if (repeats_value(ours, other)) continue;
+    KeyCell cell = ours.joined(other, arrival.we_saw, arrival.they_saw);
     finish_join(cell, arrival.state.head, head_);
     if (cell != ours) cells_.set(element, std::move(cell));
   }
@@ -398,8 +398,7 @@ void ReplicatedKey::join_cells(const Arrival& arrival, const KeyHead& result, Ke
   CellChanges changes;
   const auto join = [&](std::string_view element, const KeyCell& ours, const KeyCell& other) {
     if (!is_whole && other.empty()) return losses.compare(element, ours, other, ours);
-    KeyCell cell = ours;
-    cell.join(other, arrival.we_saw, arrival.they_saw);
+    KeyCell cell = ours.joined(other, arrival.we_saw, arrival.they_saw);
     losses.compare(element, ours, other, cell);
     if (other.empty() && cell == ours) return;  // a scan may also have skipped it
     finish_join(cell, arrival.state.head, result);
@@ -475,7 +474,7 @@ KeyCommand::KeyCommand(ReplicatedKey key, const LwwTag& tag)
       cells_(key.cells_),
       tag_(tag),
       before_(head_.seen()),
-      existed_(KeyView(head_, cells_).exists()) {
+      existed_(cells_.count(head_.visible()) > 0) {
   if (!existed_ && !key_mutants::empty_key_keeps_ttl) head_.remove_ttls();
   head_.record(tag.dot);
 }
@@ -496,17 +495,18 @@ void KeyCommand::delete_writes(const VersionVector& writes) {
 // An edit of a string repeats the TTL, so that it keeps that TTL if it wins over a concurrent SET.
 void KeyCommand::put(std::string_view element, std::string value) {
   if (element != kOwnCell) return write(element, {tag_, {}, false, std::move(value)});
-  const KeyView before(head_, cells_);
   const KeyRegister& old = cells_.get(kOwnCell).reg;
+  const KeyTtl* ttl = head_.deciding_ttl(old);
   Dot origin = existed_ ? Dot() : tag_.dot;
-  if (old.is_shown(before.visible())) {
+  if (old.is_shown(head_.visible())) {
     origin = old.origin;
-  } else if (old.is_shown(head_.retained()) && !key_mutants::overwritten_string_unlisted) {
+  } else if (old.is_value() && old.is_shown(head_.retained()) &&
+             !key_mutants::overwritten_string_unlisted) {
     loss_ = {KeyLoss::Cause::kExpiry, {}, old.tag.dot, {old.value}, old.tag.stamp, old.origin};
   }
   write(kOwnCell, {tag_, origin, false, std::move(value)});
-  if (before.deadline() != KeyTtl::kNoDeadline && !key_mutants::edit_omits_ttl) {
-    renew(before.deadline(), before.lease());
+  if (ttl != nullptr && ttl->deadline != KeyTtl::kNoDeadline && !key_mutants::edit_omits_ttl) {
+    renew(ttl->deadline, ttl->lease);
   }
 }
 
@@ -527,7 +527,7 @@ void KeyCommand::add(std::string_view element, const Amount& by, CounterKind kin
 // renewal and over no other write.
 void KeyCommand::remove(std::string_view element) {
   const KeyRegister& old = cells_.get(element).reg;
-  if (!old.is_value()) return write(element, old);
+  if (!old.is_value()) return write(element, KeyRegister(old));
   const Stamp stamp = old.is_shown(head_.visible()) ? tag_.stamp : old.tag.stamp.just_after();
   write(element, {{stamp, tag_.dot}, {}, true});
 }
@@ -559,9 +559,7 @@ void KeyCommand::join_slot(std::string_view element, const KeySlot& slot) {
   cells_.set(element, std::move(cell));
 }
 
-KeyState KeyCommand::delta() const { return key_delta(head_, cells_, before_, elements_); }
-
-void KeyCommand::write(std::string_view element, KeyRegister reg) {
+void KeyCommand::write(std::string_view element, KeyRegister&& reg) {
   const KeyCell& old = cells_.get(element);
   CAPSTAN_ASSERT(reg.tag >= old.reg.tag);
   KeyCell cell{std::move(reg), old.slots};

@@ -21,6 +21,7 @@
 // Source  Almeida, Shoker & Baquero, "Delta State Replicated Data Types", arXiv:1603.01529, 2016.
 #pragma once
 
+#include <algorithm>
 #include <cstddef>
 #include <cstdint>
 #include <limits>
@@ -73,9 +74,37 @@ KeyState whole_key(const KeyHead& head, const KeyCells& cells);
 // collected.
 KeyState key_delta(const KeyHead& head, const KeyCells& cells, const VersionVector& vector);
 
-// The same for a replica that lacks only changes of the head and of these elements.
-KeyState key_delta(const KeyHead& head, const KeyCells& cells, const VersionVector& vector,
-                   std::span<const std::string> elements);
+// The same for a replica that lacks only changes of the head and of these elements. The object
+// refers to the key, so a sender encodes it without a copy.
+class KeyChanges {
+ public:
+  // It sorts the elements.
+  KeyChanges(const KeyHead& head, const KeyCells& cells, const VersionVector& vector,
+             std::span<std::string> elements)
+      : head_(head), cells_(cells), vector_(vector), elements_(elements) {
+    if (elements.size() > 1) std::ranges::sort(elements);
+  }
+
+  const KeyHead& head() const { return head_; }
+  // Calls visit(element, cell, whether the receiver needs its value) in ascending order.
+  void each(const auto& visit) const {
+    const auto visit_stored = [&](std::string_view element) {
+      const KeyCell& cell = cells_.get(element);
+      if (!cell.empty()) visit(element, cell, !vector_.covers(cell.reg.tag.dot));
+    };
+    std::string_view last = kOwnCell;
+    visit_stored(last);
+    for (const std::string& element : elements_) {
+      if (element != last) visit_stored(last = element);
+    }
+  }
+
+ private:
+  const KeyHead& head_;
+  const KeyCells& cells_;
+  const VersionVector& vector_;
+  std::span<const std::string> elements_;
+};
 
 // Reads key_delta() or whole_key(), in parts if it exceeds `bytes`. Background work may change the
 // key between two parts.
@@ -124,7 +153,7 @@ class KeyView {
  public:
   KeyView(const KeyHead& head, const KeyCells& cells, KeyClock clock);
   // Ignores an expiry that is due.
-  KeyView(const KeyHead& head, const KeyCells& cells);
+  KeyView(const KeyHead& head, const KeyCells& cells) : cells_(cells) { read_head(head); }
 
   bool exists() const { return cells_.count(visible_) > 0; }
   CellContents read(std::string_view element) const { return cells_.get(element).read(visible_); }
@@ -133,6 +162,8 @@ class KeyView {
   std::int64_t lease() const { return lease_; }
 
  private:
+  void read_head(const KeyHead& head);
+
   const KeyCells& cells_;
   DotSpans visible_;
   std::int64_t deadline_ = KeyTtl::kNoDeadline, lease_ = 0;
@@ -231,14 +262,14 @@ class KeyCommand {
 
   // Before the command, and it has not been cleared since.
   bool key_existed() const { return existed_; }
-  // As key_delta() for a replica that lacks only this command, but without a scan.
-  KeyState delta() const;
+  // For a replica that lacks only this command. It is valid until the key changes.
+  KeyChanges changes() { return {head_, cells_, before_, elements_}; }
   // The string that put() has overwritten although its expiry is unverified. The caller must log
   // it.
   const std::optional<KeyLoss>& loss() const { return loss_; }
 
  private:
-  void write(std::string_view element, KeyRegister reg);
+  void write(std::string_view element, KeyRegister&& reg);
 
   ReplicatedKey key_;
   KeyHead& head_;

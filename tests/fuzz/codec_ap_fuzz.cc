@@ -11,6 +11,7 @@
 #include "core/util/check.h"
 #include "crdt/key/key.h"
 #include "net/peer/codec_ap.h"
+#include "tests/crdt/key/memory_key.h"
 #include "tests/fuzz/edited.h"
 #include "tests/fuzz/reached.h"
 #include "tests/support/ap_messages.h"
@@ -33,7 +34,7 @@ std::vector<ap::Body> key_bodies() {
   delta.origin = write.actor;
   delta.first = delta.last = write.sequence;
   delta.updates.emplace_back().key = "k";
-  delta.updates.back().state = std::make_shared<const KeyState>(command.delta());
+  delta.updates.back().state = std::make_shared<const KeyState>(key_test::delta_of(command.changes()));
   ap::SyncSlice slice;
   for (KeyCursor cursor{true}; slice.cells.empty() || cursor.next;) {
     slice.cells.emplace_back().key = "k";

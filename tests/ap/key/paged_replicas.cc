@@ -33,6 +33,8 @@ void PagedReplicas::run(std::size_t at,
     key.settle(expiry, {now, now});
     KeyCommand write(key, {{stamp_}, dot});
     command(write, before.view({now, now}));
+    const Result<KeyState> sent = unpack_key(pack_key(write.changes()));
+    expect(sent && *sent == key_test::delta_of(write.changes()), "a delta has changed on its way");
   }
   one.vector.raise(dot.actor, dot.sequence);
   save_and_compare(at, stored);

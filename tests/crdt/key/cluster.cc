@@ -207,8 +207,9 @@ const char* Cluster::run(std::size_t at, const Command& command) {
   every_write_had_ttl_ &= command.ttl != kPersist && (command.ttl != 0 || removes);
   if (write.loss().has_value() != overwrites) return "an overwritten string is not listed";
   counts_.losses += overwrites ? 1 : 0;
-  if (write.delta() != one.key.delta_for(before)) return "the delta of a command is incomplete";
-  for (const KeyState delta = write.delta(); const auto& [element, cell] : delta.cells) {
+  const KeyState delta = delta_of(write.changes());
+  if (delta != one.key.delta_for(before)) return "the delta of a command is incomplete";
+  for (const auto& [element, cell] : delta.cells) {
     if (!element.empty() && element != command.element) return "a delta has another element";
   }
   return after_step(at);

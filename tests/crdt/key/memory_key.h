@@ -4,6 +4,15 @@
 
 namespace capstan::key_test {
 
+inline KeyState delta_of(const KeyChanges& changes) {
+  KeyState delta{changes.head(), {}, false};
+  changes.each([&](std::string_view element, KeyCell cell, bool with_value) {
+    if (!with_value) cell.reg.value.reset();
+    delta.cells.set(element, std::move(cell));
+  });
+  return delta;
+}
+
 // A key that owns its parts.
 struct MemoryKey {
   KeyState state;

@@ -1,5 +1,5 @@
-// A list of plain values that allocates only when it has more than kInline of them. A key has few
-// writers, and each command builds several lists of them.
+// A list of plain values that allocates only when it has more than kInline of them. A cluster has
+// few actors, and each AP command builds several lists of them.
 //
 // absl::InlinedVector copies its unused slots, which GCC 12 reports as uninitialized reads.
 //
@@ -9,6 +9,7 @@
 #include <algorithm>
 #include <cstddef>
 #include <cstdint>
+#include <cstring>
 #include <memory>
 #include <type_traits>
 #include <utility>
@@ -20,13 +21,11 @@ class ShortList {
   static_assert(std::is_trivially_copyable_v<T>);
 
  public:
-  ShortList() = default;
-  ShortList(const ShortList& other) { append(other); }
+  ShortList() {}  // NOLINT(modernize-use-equals-default): `= {}` would zero the unused slots
+  ShortList(const ShortList& other) { assign(other); }
   ShortList(ShortList&& other) noexcept { take(other); }
   ShortList& operator=(const ShortList& other) {
-    if (this == &other) return *this;
-    size_ = 0;
-    append(other);
+    if (this != &other) assign(other);
     return *this;
   }
   ShortList& operator=(ShortList&& other) noexcept {
@@ -48,6 +47,7 @@ class ShortList {
   void reserve(std::size_t count) {
     if (count > capacity_) grow(count);
   }
+  void clear() { size_ = 0; }
   T& push_back(T value) {
     if (size_ == capacity_) grow(2 * size());
     return *std::construct_at(data_ + size_++, value);
@@ -61,6 +61,7 @@ class ShortList {
   void erase(T* first, T* last) {
     size_ = static_cast<std::uint32_t>(std::copy(last, end(), first) - begin());
   }
+  void erase_if(const auto& is_erased) { erase(std::remove_if(begin(), end(), is_erased), end()); }
 
   friend bool operator==(const ShortList& a, const ShortList& b) {
     return std::ranges::equal(a, b);
@@ -68,19 +69,27 @@ class ShortList {
 
  private:
   union Slots {
-    Slots() : unused() {}
+    Slots() {}  // NOLINT(modernize-use-equals-default): that would delete it
 
-    char unused;
     T values[kInline];
   };
 
-  void append(const ShortList& other) {
-    for (const T& value : other) push_back(value);
+  void assign(const ShortList& other) {
+    const std::uint32_t count = other.size_;
+    if (count > capacity_) {
+      clear();
+      grow(count);
+    }
+    if (count == 1) {
+      std::construct_at(data_, other.front());
+    } else if (count > 1) {
+      std::memcpy(static_cast<void*>(data_), other.data_, count * sizeof(T));
+    }
+    size_ = count;
   }
   void take(ShortList& other) {
-    size_ = 0;
     if (other.capacity_ == kInline) {
-      append(other);
+      assign(other);
     } else {
       release();
       data_ = std::exchange(other.data_, other.inline_.values);
