@@ -127,6 +127,7 @@ def a_restore_finishes_the_salvage_of_its_source(cluster, placement, replica):
     flip_a_bit(n1, placement)
     n1.start()
     wait_until((n1.store(placement) / "base.quarantined").exists, "the scrub")
+    n1.wait_listening()  # the restarted process handles SIGTERM only from here on
     if replica == "filled":  # the salvage still waits for n3
         n2.start()
         eventually_equal(lambda: n1.redis("GET", key + "count"), "1")
