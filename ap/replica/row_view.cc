@@ -6,6 +6,7 @@
 #include "ap/key/row_place.h"
 #include "ap/replica/expiry_mark.h"
 #include "ap/replica/key_store.h"
+#include "ap/replica/moment.h"
 #include "core/storage/read_only_base.h"
 #include "core/util/concat.h"
 
