@@ -24,6 +24,7 @@
 #include "ap/engine/engine.h"
 #include "tests/sim/clients.h"
 #include "tests/sim/faults.h"
+#include "tests/sim/key_oracle.h"
 #include "tests/sim/world.h"
 
 namespace capstan::sim {
@@ -37,10 +38,11 @@ std::string difference(const Dump& a, const Dump& b);
 
 class ApOracle {
  public:
-  ApOracle(World& world, Counters& counters, Nodes& nodes, bool wrong_clocks = false)
+  ApOracle(World& world, Counters& counters, Nodes& nodes, const KeyOracle& keys, bool wrong_clocks)
       : world_(world),
         counters_(counters),
         nodes_(nodes),
+        keys_(keys),
         wrong_clocks_(wrong_clocks),
         last_(nodes.size()) {
     for (const auto& node : nodes) members_.push_back(node->number());
@@ -84,6 +86,7 @@ class ApOracle {
   World& world_;
   Counters& counters_;
   Nodes& nodes_;
+  const KeyOracle& keys_;
   bool wrong_clocks_;
   std::map<NodeId, std::vector<std::size_t>> provisional_;  // operations before a first contact
   std::set<std::size_t> corrected_;  // those whose node later wrote during a first contact

@@ -102,8 +102,14 @@ bool KeyOracle::needs_expiry(const History& history, const KeyHead& head,
   });
 }
 
+bool KeyOracle::had_seen(const Dot& later, const Dot& earlier) const {
+  const auto seen = seen_by_.find(later);
+  return seen != seen_by_.end() && seen->second.covers(earlier);
+}
+
 void KeyOracle::commanded(const ap::StoredKey& key, const VersionVector& saw, const Step& step,
                           const Write& write) {
+  seen_by_.try_emplace(write.tag.dot, saw);
   History* history = history_of(key);
   if (history == nullptr) return;
   const Dot& dot = write.tag.dot;

@@ -31,6 +31,8 @@ class KeyOracle final : public ap::KeyObserver {
   std::uint64_t checks() const { return checks_; }
   std::uint64_t expiries() const { return expiries_; }
   std::uint64_t abandoned_keys() const;
+  // Whether the replica had `earlier` when it ran the command `later`, on any key.
+  bool had_seen(const Dot& later, const Dot& earlier) const;
 
   void commanded(const ap::StoredKey& key, const VersionVector& saw, const Step& step,
                  const Write& write) override;
@@ -72,6 +74,7 @@ class KeyOracle final : public ap::KeyObserver {
 
   const std::string prefix_;
   std::map<std::string, History, std::less<>> histories_;
+  std::map<Dot, VersionVector> seen_by_;
   std::string problem_;
   std::uint64_t checks_ = 0, expiries_ = 0;
 };
