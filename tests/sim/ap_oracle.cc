@@ -151,7 +151,7 @@ bool ApOracle::had_seen(std::size_t later, const Asked& later_asked, const Asked
   if (own.actor == earlier.reply.write_id.actor && own.sequence > earlier.reply.write_id.sequence)
     return true;
   // It can also follow a merge within one turn.
-  if (keys_.had_seen(own, earlier.reply.write_id)) return true;
+  if (keys_ != nullptr && keys_->had_seen(own, earlier.reply.write_id)) return true;
   if (const auto turns = vector_after_.find(own.actor); turns != vector_after_.end()) {
     const auto applied = turns->second.lower_bound(own.sequence);
     const Dot write{earlier.reply.write_id.actor, earlier.reply.write_id.sequence};

@@ -38,7 +38,8 @@ std::string difference(const Dump& a, const Dump& b);
 
 class ApOracle {
  public:
-  ApOracle(World& world, Counters& counters, Nodes& nodes, const KeyOracle& keys, bool wrong_clocks)
+  ApOracle(World& world, Counters& counters, Nodes& nodes, const KeyOracle* keys = nullptr,
+           bool wrong_clocks = false)
       : world_(world),
         counters_(counters),
         nodes_(nodes),
@@ -86,7 +87,7 @@ class ApOracle {
   World& world_;
   Counters& counters_;
   Nodes& nodes_;
-  const KeyOracle& keys_;
+  const KeyOracle* keys_;
   bool wrong_clocks_;
   std::map<NodeId, std::vector<std::size_t>> provisional_;  // operations before a first contact
   std::set<std::size_t> corrected_;  // those whose node later wrote during a first contact

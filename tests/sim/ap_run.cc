@@ -79,7 +79,7 @@ class ApRun {
  public:
   ApRun(std::uint64_t seed, Options options, Counters& counters)
       : cluster_(seed, options, counters, hooks()),
-        oracle_(cluster_.world, counters, cluster_.nodes, key_oracle_, options.clock),
+        oracle_(cluster_.world, counters, cluster_.nodes, &key_oracle_, options.clock),
         watchers_(cluster_),
         sessions_(cluster_),
         users_(cluster_),
