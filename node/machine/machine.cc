@@ -15,6 +15,7 @@
 #include "node/machine/keyspace_log.h"
 #include "node/machine/keyspace_sessions.h"
 #include "node/machine/keyspace_watches.h"
+#include "node/machine/mutants.h"
 
 namespace capstan::node {
 
@@ -258,9 +259,12 @@ Engine* Machine::default_keyspace_engine() const {
 }
 
 Engine* Machine::engine_of(Epoch epoch) const {
-  if (ap::Engine* group = ap_engine(epoch)) return group;
+  // A CP keyspace has an AP engine too, until the group that it has left evicts its rows.
+  ap::Engine* const group = ap_engine(epoch);
+  if (group != nullptr && mutants::old_group_watched) return group;
   const KeyspaceRule* rule = groups_.rule(epoch);
-  return rule != nullptr && rule->mode == Mode::kCp ? log() : nullptr;
+  if (rule != nullptr && rule->mode == Mode::kCp) return log();
+  return group;
 }
 
 void Machine::receive(MemberId from, PeerMessage message) {

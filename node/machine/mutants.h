@@ -27,6 +27,7 @@ CAPSTAN_NODE_MUTANT(busy_tick_skips_eviction);   // a job in every tick keeps mo
 CAPSTAN_NODE_MUTANT(replayed_rules_trusted);     // a new disk routes by a half-applied log
 CAPSTAN_NODE_MUTANT(founding_rows_kept);         // it keeps the keys that have switched to CP mode
 CAPSTAN_NODE_MUTANT(request_ids_move_late);      // a retry right after a switch applies again
+CAPSTAN_NODE_MUTANT(old_group_watched);          // CP keys are watched in their former AP group
 CAPSTAN_NODE_MUTANT(version_store_not_retried);  // a failed write of the cluster version is final
 CAPSTAN_NODE_MUTANT(raft_member_unlisted);       // gossip never learns of a member that Raft has
 CAPSTAN_NODE_MUTANT(removed_member_founds);      // a removed member serves a new, empty AP replica

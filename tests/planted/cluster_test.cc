@@ -199,6 +199,11 @@ TEST_CASE("cluster mutants: a removed member founds no replica group") {
                          [] { return removed_member_opens_keyspace(Mode::kCp); });
 }
 
+TEST_CASE("cluster mutants: a CP keyspace is not watched in its former AP group") {
+  check_scenario_catches(node::mutants::old_group_watched,
+                         [] { return new_cp_keyspace_is_watched(Mode::kAp, false); });
+}
+
 TEST_CASE("cluster mutants: a displaced actor takes a new incarnation") {
   check_scenario_catches(ap::mutants::displaced_actor_kept, other_disk_is_heard);
 }

@@ -616,6 +616,30 @@ inline std::string excluded_member_has_evicted_rows(bool drops_inner) {
   return is_right ? "" : "the merge has deleted the wrong keys";
 }
 
+// A client watches a new CP keyspace while the surrounding AP group still has its old rows.
+inline std::string new_cp_keyspace_is_watched(Mode mode, bool key_events) {
+  using enum KeyspaceRequest::Action;
+  QuietCluster world(mode);
+  REQUIRE(world.insist(0, QuietCluster::change(kCreate, "k/", Mode::kAp)));
+  REQUIRE(world.reaches_mode(0, "k/", Mode::kAp));
+  world.cluster.ask(0, QuietCluster::change(kCreate, "k/inner/", Mode::kCp), kMillisecond);
+  node::Machine& machine = *world.cluster.node(0).machine();
+  const auto rule = [&] { return machine.rules().of("k/inner/a"); };
+  for (int step = 0; step < 100'000 && rule().mode != Mode::kCp; ++step) world.cluster.wait(100);
+  REQUIRE((rule().mode == Mode::kCp && rule().within));
+  const auto stream = machine.watch({.ready = [] {}, .key_events = key_events});
+  WatchRequest request;
+  request.range.key = "k/inner/a";
+  stream->create(request);
+  REQUIRE(world.insist(0, redis_command({"set", "k/inner/a", "v"})));
+  world.cluster.wait(kSecond);
+  while (const std::optional<WatchMessage> message = stream->next()) {
+    if (message->canceled) return "the watch was canceled: " + message->cancel_reason;
+    if (!message->events.empty()) return "";
+  }
+  return "the watch has missed a write";
+}
+
 // The operator merges an orphan with a TTL while an inner AP keyspace takes over its key.
 inline std::string orphan_is_merged_at_cutover() {
   using enum KeyspaceRequest::Action;

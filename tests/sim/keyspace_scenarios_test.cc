@@ -122,6 +122,13 @@ TEST_CASE("keyspaces: a merge of orphans deletes no key of an inner keyspace") {
   CHECK(excluded_member_has_evicted_rows(true) == "");
 }
 
+TEST_CASE("keyspaces: a new CP keyspace can be watched before its old AP rows are evicted") {
+  for (const Mode mode : {Mode::kCp, Mode::kAp}) {
+    CHECK(new_cp_keyspace_is_watched(mode, false) == "");
+    CHECK(new_cp_keyspace_is_watched(mode, true) == "");
+  }
+}
+
 TEST_CASE("keyspaces: a merged orphan keeps its TTL through a concurrent switch to AP mode") {
   CHECK(orphan_is_merged_at_cutover() == "");
 }
