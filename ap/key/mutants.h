@@ -17,6 +17,7 @@ CAPSTAN_KEY_MUTANT(score_order_ignores_head);
 CAPSTAN_KEY_MUTANT(expiry_omits_totals);
 CAPSTAN_KEY_MUTANT(expiry_logged_apart);
 CAPSTAN_KEY_MUTANT(expiry_always_final);
+CAPSTAN_KEY_MUTANT(replayed_expiry_verified);
 CAPSTAN_KEY_MUTANT(stale_write_kept);
 CAPSTAN_KEY_MUTANT(empty_key_split);
 CAPSTAN_KEY_MUTANT(renewed_key_stays_due);

@@ -5,6 +5,7 @@
 #include <string>
 #include <utility>
 
+#include "ap/key/mutants.h"
 #include "ap/replica/saved_state.h"
 #include "ap/wire/mutants.h"
 #include "ap/wire/packed.h"
@@ -163,6 +164,10 @@ void WalReplay::replay_provisional(const LogRecord& record) {
   provisional_.close();
 }
 
+bool WalReplay::is_provisional(const Actor& actor) const {
+  return actor == provisional_actor_ || provisional_.dots().of(actor);
+}
+
 void WalReplay::replay_batch(const LogRecord& record, bool after_gap) {
   Delta delta = delta_of(record);
   if (!batch_parts_.empty()) {
@@ -189,8 +194,7 @@ void WalReplay::replay_delta(const LogRecord& record, Delta delta, bool after_ga
   const Dot last{delta.origin, delta.last};
   if (record.kind != RecordKind::kRemote) exposed_.add({delta.updates.front().stamp, last});
   if (record.kind == RecordKind::kBroughtBack) rebuild_.mark_restored(record.row);
-  if (record.kind == RecordKind::kLocal &&
-      (last.actor == provisional_actor_ || provisional_.dots().of(last.actor))) {
+  if (record.kind == RecordKind::kLocal && is_provisional(last.actor)) {
     provisional_.add(last, causal_.clock().last());
   } else {
     provisional_.close();
@@ -222,7 +226,12 @@ void WalReplay::replay_followers() {
         !causal_.follows(delta) || !causal_.expand(delta) || !causal_.has_dependencies(delta)) {
       continue;
     }
-    exposed_.add({delta.updates.front().stamp, {delta.origin, delta.last}});
+    const Dot last{delta.origin, delta.last};
+    exposed_.add({delta.updates.front().stamp, last});
+    // A staged sync can be published before the first contact with a peer.
+    if (is_provisional(last.actor) && !key_mutants::replayed_expiry_verified) {
+      provisional_.add(last, causal_.clock().last());
+    }
     applier_.apply(delta);
   }
 }

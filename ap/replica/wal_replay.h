@@ -56,6 +56,7 @@ class WalReplay {
   Incarnation start_after_gap(const RecoveredRecord& record, Incarnation checkpointed) const;
   void replay(const LogRecord& record, bool after_gap);
   void replay_provisional(const LogRecord& record);
+  bool is_provisional(const Actor& actor) const;
   void replay_batch(const LogRecord& record, bool after_gap);
   void replay_delta(const LogRecord& record, Delta delta, bool after_gap);
   void replay_followers();

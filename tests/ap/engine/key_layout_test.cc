@@ -244,6 +244,10 @@ TEST_CASE_FIXTURE(KeyLayout, "ap keys: a merge and its expiry are replayed toget
   CHECK(renewal_follows_expiry_in_batch() == "");
 }
 
+TEST_CASE_FIXTURE(KeyLayout, "ap keys: an expiry in a merge stays provisional after a restart") {
+  CHECK(fast_clock_expires_staged_key() == "");
+}
+
 TEST_CASE_FIXTURE(KeyLayout, "ap keys: a key that has followed its lease stays attached") {
   CHECK(keep_alive_follows_extended_key() == "");
 }

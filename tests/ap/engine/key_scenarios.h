@@ -165,4 +165,41 @@ inline std::string crash_follows_expiry_in_merge() {
   }
 }
 
+// Node 1 restarts with a fast clock and publishes a staged sync, so its first write is an expiry.
+// It then accepts a write, and restarts again before it reaches a peer.
+inline std::string fast_clock_expires_staged_key() {
+  for (std::size_t lost = 0; lost < 200; ++lost) {
+    EngineWorld world(3);
+    world.sync_slice_bytes = 1;
+    world.crash(0);
+    world.start(0);
+    world.run(3 * kSecondTicks);
+    world.cut({{1}, {0}, {2}});
+    world.run(3 * kSecondTicks);
+    redis(world, 0, "incrby n 50; pexpire n 600000; set a v; set b v; set c v");
+    world.run(3 * kSecondTicks);
+    world.cut({{0, 1}, {2}});
+    for (int tick = 0; tick < 5 * kSecondTicks && !world.read(1, "a"); ++tick) world.run(1);
+    world.cut({{1}, {0, 2}});
+    world.crash(1);
+    auto& log = world.store(1).disk->log.records;
+    REQUIRE(lost <= log.size());
+    log.resize(log.size() - lost);
+
+    world.set_clock_error(1, 10'800 * kSecond);
+    world.start(1);
+    world.hold_checkpoints(1, true);
+    world.run(5);
+    if (own_writes(world, 1) == 0) continue;  // the sync had been published
+    redis(world, 1, "set k earlier");
+    world.run(5);
+    world.crash(1);
+    world.start(1);
+    world.hold_checkpoints(1, false);
+    redis(world, 2, "set k later");
+    return expect_everywhere(world, "get k; get n", "later; 50");
+  }
+  return "no restart has published the sync";
+}
+
 }  // namespace capstan::ap::test
