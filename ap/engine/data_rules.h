@@ -1,8 +1,6 @@
 // The part of an engine that depends on how its replica stores the data of clients.
 //
-// ap/engine/key_rules.h implements it for keys. ap/legacy implements it for the rows of cluster
-// versions 1 to 4, and only those need the functions that have a default. No other folder may
-// include ap/legacy.
+// ap/engine/key_rules.h implements it for keys, and ap/legacy for cluster versions 1 to 4.
 //
 // Invariant: an object serves one layout. The engine replaces it when the conversion begins.
 #pragma once
@@ -15,7 +13,7 @@
 #include <string>
 
 #include "ap/engine/client_store.h"
-#include "ap/engine/key_count.h"
+#include "ap/legacy/legacy.h"
 #include "core/api/command_batch.h"
 #include "core/api/key_range.h"
 #include "datatypes/data_command.h"
@@ -69,45 +67,18 @@ class DataRules {
   // Follows a sweep once a second. `collects`: this member removes the stable markers.
   virtual void each_second(bool collects) = 0;
 
-  // ---- Rows leave work to a later write, read or turn
-  // `is_congested`: the disk is behind.
-  virtual void begin_turn(bool /*is_congested*/) {}
-  virtual void tick() {}
-  virtual void after_merge(bool /*may_send*/, bool /*may_write*/) {}
-  virtual void clock_verified() {}
-  // Returns false while the write must wait. `may_apply` tells whether it would run otherwise.
-  virtual bool prepare(const RequestBody& /*write*/, const std::function<bool()>& /*may_apply*/) {
-    return true;
-  }
-  // Whether a write can cost more than engine/request_cost.h estimates.
-  virtual bool needs_trial(const RequestBody& /*write*/) { return false; }
-  virtual bool needs_trial(const PutRequest& /*write*/) { return false; }
-  virtual bool needs_trial(const DataCommand& /*command*/, const DataRequest& /*write*/) {
-    return false;
-  }
-  virtual void before_grant(std::int64_t /*lease*/, RequestBudget& /*budget*/) {}
-  // Follows the real run of a write.
-  virtual void after_write(Executed& /*done*/) {}
-  virtual bool has_expired(ByteView /*stored_key*/) const { return false; }
-  // Whether a live key in `bounds` lacks contents that a peer has yet to send. `quorum_only`: only
-  // a renewal that was written at `quorum` counts.
-  virtual bool awaits_contents(const KeyBounds& /*bounds*/, bool /*quorum_only*/) const {
-    return false;
-  }
-  // The deleted keys that still count as stored. nullopt: it needs a scan, and `may_scan` is false.
-  virtual std::optional<KeyCount> deleted_keys(bool /*may_scan*/) const { return KeyCount(); }
+  // Null unless the replica stores rows.
+  legacy::RowRequests* rows() const { return rows_; }
+
+ protected:
+  explicit DataRules(legacy::RowRequests* rows = nullptr) : rows_(rows) {}
+
+ private:
+  legacy::RowRequests* const rows_;
 };
 
 // The rules for the layout that the replica has now.
 std::unique_ptr<DataRules> make_data_rules(const EngineConfig& config, Replica& replica,
                                            Table& table);
-
-namespace legacy {
-
-std::unique_ptr<DataRules> make_row_rules(const EngineConfig& config, Replica& replica,
-                                          Table& table);
-std::unique_ptr<ClientStore> open_rows(Replica& replica, const Table& table, Executed& done);
-
-}  // namespace legacy
 
 }  // namespace capstan::ap

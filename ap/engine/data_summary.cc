@@ -18,7 +18,8 @@ void DataSummary::update(const Replica& replica, const Table& table, const DataR
   revision = replica.revision();
   stored_keys = replica.keys() + collections(table);
   stored_databases = database_sizes(table);
-  deleted_keys = rules.deleted_keys(false).value_or(deleted_keys);
+  deleted_keys = rules.rows() == nullptr ? KeyCount()
+                                         : rules.rows()->deleted_keys(false).value_or(deleted_keys);
 }
 
 std::uint64_t DataSummary::keys() const {

@@ -109,7 +109,7 @@ void Engine::begin_turn(Now now) {
 
 void Engine::State::begin_turn(Now now) {
   requests.begin_turn(wal.pressure().bytes());
-  rules->begin_turn(wal.pressure().congested());
+  if (auto* old = rules->rows()) old->begin_turn(wal.pressure().congested());
   clock.begin_turn(now, clock_context());
   checkpointer.begin_turn();
 }
@@ -143,7 +143,7 @@ void Engine::State::tick() {
     }
     finish_merge();
     end_keys();
-    rules->tick();
+    if (auto* old = rules->rows()) old->tick();
   });
   ended ? finish_tick() : jobs.then([this] { finish_tick(); });
 }
@@ -351,7 +351,8 @@ void Engine::State::advance_publication() {
 }
 
 void Engine::State::finish_merge() {
-  rules->after_merge(stop < Stop::kMark && !wal.pressure().congested(), may_reclaim());
+  if (rules->rows() == nullptr) return;
+  rules->rows()->after_merge(stop < Stop::kMark && !wal.pressure().congested(), may_reclaim());
 }
 
 // To wake every peer for a few writes costs more than the writes do. So who writes without a pause

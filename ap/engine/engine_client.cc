@@ -10,6 +10,7 @@
 #include "ap/engine/exported_rows.h"
 #include "ap/engine/left_out.h"
 #include "ap/engine/mutants.h"
+#include "ap/engine/unnamed_keys.h"
 #include "ap/engine/scan_page.h"
 #include "ap/wire/packed.h"
 #include "core/api/reply_gate.h"
@@ -33,32 +34,6 @@ constexpr Micros kHeldWaitMax = 60 * kSecond;  // for a request without a timeou
 // Of keys, users and roles: a repeated one of these is not done again.
 bool is_done_once(const RequestBody& body) {
   return traits_of(body).scope == traits::kKeys || traits_of(body).scope == traits::kUsers;
-}
-
-bool puts_with_lease(const TxnRequest& txn) {
-  return std::ranges::any_of(txn.success, [](const RequestOp& op) {
-    const auto* put = std::get_if<PutRequest>(&op.op);
-    const auto* nested = std::get_if<TxnRequest>(&op.op);
-    return (put != nullptr && put->lease != 0) || (nested != nullptr && puts_with_lease(*nested));
-  });
-}
-
-bool uses_lease(const RequestBody& body) {
-  const Overloaded uses{[](const PutRequest& put) { return put.lease != 0; },
-                        [](const TxnRequest& txn) { return puts_with_lease(txn); },
-                        []<class T>(const T&) {
-                          return OneOf<T, LeaseGrantRequest, LeaseKeepAliveRequest,
-                                       LeaseTimeToLiveRequest, LeasesRequest>;
-                        }};
-  return std::visit(uses, body);
-}
-
-// The keys of a lease, or those that a script computes.
-bool uses_unnamed_keys(const RequestBody& body) {
-  const auto* query = std::get_if<LeaseTimeToLiveRequest>(&body);
-  const auto* txn = std::get_if<TxnRequest>(&body);
-  return std::holds_alternative<LeaseRevokeRequest>(body) || (query != nullptr && query->keys) ||
-         (txn != nullptr && has_script(*txn));
 }
 
 // A large reply that waits for the disk counts towards its connection's memory.
@@ -306,7 +281,8 @@ bool Engine::State::must_wait(const Request& request) {
     return true;
   }
   if (awaits_merge(request) || awaits_contents(request)) return true;
-  return is_write(request.body) && !rules->prepare(request.body, [&] {
+  legacy::RowRequests* const old = rules->rows();
+  return old != nullptr && is_write(request.body) && !old->prepare(request.body, [&] {
     return may_apply(request) && !requests.is_refused(request.body);
   });
 }
@@ -318,23 +294,10 @@ bool Engine::State::may_apply(const Request& request) {
          !(needs_peers(request.levels.write) && levels.write_refusal(request));
 }
 
-// At `local`, a renewed key stays expired until its contents are back (ap/legacy/mark_rules.h).
 bool Engine::State::awaits_contents(const Request& request) const {
-  if (!replica.row_expiry().pending().awaits_contents ||
-      request.levels.read <= ConsistencyLevel::kLocal || mutants::contents_not_awaited) {
-    return false;
-  }
-  bool awaits = false;
-  // A quorum read owes nothing to a `local` renewal, so it does not wait for a missing member.
-  const bool quorum_only = request.levels.read == ConsistencyLevel::kQuorum &&
-                           !membership.all_reachable() && !mutants::local_renewal_awaited;
-  const auto check = [&](const KeyBounds& bounds) {
-    awaits |= rules->awaits_contents(bounds, quorum_only);
-  };
-  each_named_range(request.body, check);
-  if (uses_lease(request.body)) check(KeyBounds::between(std::string(kElementArea), {}));
-  if (uses_unnamed_keys(request.body)) check(KeyBounds::between({}, {}));
-  return awaits && !request_ids.find(request.request_id);
+  return rules->rows() != nullptr &&
+         rules->rows()->awaits_contents(&request, membership.all_reachable()) &&
+         !request_ids.find(request.request_id);
 }
 
 // A write reads no row if the disk refuses it, or if it repeats an applied request.
@@ -585,7 +548,9 @@ std::uint64_t Engine::keys() const {
   State& s = *state_;
   if (!busy()) {
     s.update_summary();
-    s.summary.deleted_keys = s.rules->deleted_keys(true).value_or(KeyCount());
+    const auto* old = s.rules->rows();
+    s.summary.deleted_keys =
+        (old != nullptr ? old->deleted_keys(true) : std::nullopt).value_or(KeyCount());
   }
   return s.summary.keys();
 }
@@ -701,9 +666,8 @@ std::expected<std::unique_ptr<TableSnapshot>, Refusal> Engine::snapshot() {
 std::vector<Engine::PeerProgress> Engine::peer_progress() const {
   const State& s = *state_;
   std::vector<PeerProgress> peers;
-  const bool is_whole = s.jobs.running()
-                            ? !s.replica.row_expiry().pending().awaits_contents
-                            : !s.rules->awaits_contents(KeyBounds::between({}, {}), false);
+  const bool is_whole = !s.replica.row_expiry().pending().awaits_contents ||
+                        (!s.jobs.running() && !s.rules->rows()->awaits_contents(nullptr, true));
   for (const MemberId id : s.members.peers()) {
     // An unreachable member may have finished joining, unless this node has never seen it.
     if (!s.members.counts(id) && !s.membership.silent_ticks(id)) continue;

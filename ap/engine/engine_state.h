@@ -156,7 +156,9 @@ struct Engine::State {
   RequestIds request_ids;
   Beats beats;
   HeartbeatTrigger heartbeat{beats};
-  ClockGuard clock{config, replica, [this] { rules->clock_verified(); }};
+  ClockGuard clock{config, replica, [this] {
+                     if (auto* old = rules->rows()) old->clock_verified();
+                   }};
   WalWriter wal{disk};
   LevelGate levels{config, clock.now(), replica, quorums};
   Checkpointer checkpointer{config, clock.now(), table, base, disk, jobs};

@@ -4,7 +4,7 @@
 
 #include "ap/key/mutants.h"
 #include "ap/key/row_place.h"
-#include "ap/replica/conversion.h"
+#include "ap/legacy/legacy.h"
 #include "ap/replica/key_store.h"
 #include "core/storage/read_only_base.h"
 

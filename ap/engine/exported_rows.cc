@@ -6,6 +6,7 @@
 
 #include "ap/engine/mutants.h"
 #include "ap/engine/removal_markers.h"
+#include "ap/legacy/legacy.h"
 #include "ap/replica/moment.h"
 #include "ap/wire/packed.h"
 #include "datatypes/data_registers.h"
@@ -28,7 +29,7 @@ std::optional<Engine::Row> export_expiry(const Table& table, ByteView name, cons
   const auto moment =
       latest_moment(cell, content_of(table.get(Space::kCell, of).transform(decode_cell)));
   if (!moment || moment->ms >= kNever) return std::nullopt;
-  if (!moment->open() && has_survivors(table, of, applicable_moments(table, of))) {
+  if (!moment->open() && legacy::is_being_removed(table, of)) {
     return Engine::Row{name, {}, "a deleted or expired key is still being removed"};
   }
   if (is_element(of) || moment->lease != 0) {

@@ -2,9 +2,9 @@
 
 #include <algorithm>
 
+#include "ap/legacy/legacy.h"
 #include "ap/replica/cell.h"
 #include "ap/replica/conflict_log.h"
-#include "ap/replica/conversion.h"
 #include "ap/replica/key_store.h"
 #include "ap/replica/row_view.h"
 #include "ap/replica/user_rows.h"

@@ -6,7 +6,7 @@
 #include "ap/engine/key_outlines.h"
 
 #include "ap/key/row_place.h"
-#include "ap/replica/conversion.h"
+#include "ap/legacy/legacy.h"
 #include "ap/replica/key_store.h"
 #include "ap/wire/key_codec.h"
 #include "ap/wire/packed.h"

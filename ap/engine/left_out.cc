@@ -4,6 +4,8 @@
 #include <utility>
 
 #include "ap/replica/expiry_mark.h"
+#include "datatypes/element.h"
+#include "datatypes/expiry.h"
 
 namespace capstan::ap {
 namespace {
@@ -31,6 +33,10 @@ std::string outline_of(const Cell& cell) {
     outline.version = kOutlineExpired;
   }
   return encode_cell(outline);
+}
+
+bool is_key_expiry(ByteView name) {
+  return is_expiry(name) && !is_element(name.substr(expiry_set().size()));
 }
 
 bool is_beyond(const Cell& cell, const VersionVector& cut) {

@@ -24,6 +24,9 @@ std::string outline_of(const Cell& cell);
 inline constexpr std::uint64_t kOutlineExpired = 1;  // a tentative expiry hides the row
 inline constexpr std::uint64_t kOutlineRenewed = 2;  // an excluded member has reported it since
 
+// Whether `name` is the expiry row of a client's key, and not an internal marker.
+bool is_key_expiry(ByteView name);
+
 // Is there anything in it that a copy with this vector had not seen?
 bool is_beyond(const Cell& cell, const VersionVector& cut);
 

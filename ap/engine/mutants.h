@@ -69,6 +69,10 @@ CAPSTAN_ENGINE_MUTANT(rebuild_needs_all);          // one absent member keeps a 
 CAPSTAN_ENGINE_MUTANT(rebuild_unannounced);        // the votes of its lost disk stay valid
 CAPSTAN_ENGINE_MUTANT(rebuilt_peers_unpolled);  // only a request finds out that a peer is rebuilt
 CAPSTAN_ENGINE_MUTANT(recovery_polls_unpaced);  // probes fill the link that a rebuild needs
+CAPSTAN_ENGINE_MUTANT(orphan_ttl_dropped);      // an excluded member does not report its TTLs
+CAPSTAN_ENGINE_MUTANT(orphan_renewal_dropped);  // it reports a renewal without the contents
+CAPSTAN_ENGINE_MUTANT(orphan_delete_dropped);   // nor its delete of another member's orphan
+CAPSTAN_ENGINE_MUTANT(orphan_persist_dropped);  // nor its removal of that orphan's TTL
 
 #undef CAPSTAN_ENGINE_MUTANT
 

@@ -37,7 +37,9 @@ Executed Requests::run(const RequestBody& body) {
       },
       [&](const LeaseGrantRequest& m) {
         // Only a lease that exists refuses the grant.
-        if (m.id != 0 && !leases.holds(m.id)) rules_->before_grant(m.id, budget_);
+        if (rules_->rows() != nullptr && m.id != 0 && !leases.holds(m.id)) {
+rules_->rows()->before_grant(m.id, budget_);
+}
         no = leases.grant(m, out.emplace<LeaseGrantResult>());
       },
       [&](const LeaseRevokeRequest& m) {
@@ -111,9 +113,9 @@ std::optional<Reply> Requests::refuse(const PutRequest& request) const {
   }
   if (!request.ignore_value && !request.ignore_lease) return std::nullopt;
   Executed nothing;
-  if (OpenStore(replica_, table_, nothing)->has(request.key) && !rules_->has_expired(request.key)) {
-    return std::nullopt;
-  }
+  OpenStore store(replica_, table_, nothing);
+  const bool has_expired = rules_->rows() != nullptr && data::has_ended(*store, request.key);
+  if (store->has(request.key) && !has_expired) return std::nullopt;
   return refused(Reason::kKeyNotFound,
                  "refused: key not found on this node; ignore_value and ignore_lease require an "
                  "existing key. Not applied.");

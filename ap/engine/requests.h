@@ -62,6 +62,9 @@ class Requests {
   // Stops early if budget_ is exceeded.
   Executed run(const RequestBody& body);
   bool is_busy() const;
+  bool rows_need_trial(legacy::RowRequests::AnyWrite write) const {
+    return rules_->rows() != nullptr && rules_->rows()->needs_trial(write);
+  }
   void end_write();
   DataRules::Write write_for(Executed& done) { return {done, budget_, has_trial_}; }
 

@@ -66,7 +66,7 @@ Requests::Plan Requests::plan(const RequestBody& body) const {
         put != nullptr ? put->prev_kv || put->ignore_value : request_bytes(body) > 0;
     plan.busy = amplifies && is_busy();
     plan.trial = !plan.cheap || plan.busy || (txn != nullptr && has_several_commands(*txn)) ||
-                 rules_->needs_trial(body);
+                 rows_need_trial(&body);
   }
   // A cheap range has a single key.
   plan.is_short = plan.cheap && !plan.trial &&
@@ -113,7 +113,7 @@ Executed Requests::execute(const RequestBody& body, Plan plan) {
   budget_ = RequestBudget();
   Executed done = run(body);
   end_write();
-  rules_->after_write(done);
+  if (auto* old = rules_->rows()) old->after_write(done);
   return done;
 }
 
@@ -166,7 +166,7 @@ bool Requests::try_get(ByteView key, CommandBatch& results) {
 bool Requests::try_put(ByteView key, ByteView value, Executed& done) {
   plain_put_.key = key;
   if (!is_surely_within(worst_case_put_cost(key, value, false), limits_) ||
-      rules_->needs_trial(plain_put_)) {
+      rows_need_trial(&plain_put_)) {
     return false;
   }
   budget_ = RequestBudget();
@@ -187,7 +187,7 @@ bool Requests::try_command(const DataCommand& command, const DataRequest& reques
         .run(request, limits_.at(replica_.cluster_version()), is_short);
   }
   if (!is_surely_within(worst_case_cost(request), limits_) || is_busy() ||
-      rules_->needs_trial(command, request)) {
+      rows_need_trial(&request)) {
     return false;
   }
   budget_ = RequestBudget();
@@ -195,7 +195,7 @@ bool Requests::try_command(const DataCommand& command, const DataRequest& reques
   DataResult result = rules_->run(command, request, write_for(done));
   if (budget_.exceeded()) return false;
   end_write();
-  rules_->after_write(done);
+  if (auto* old = rules_->rows()) old->after_write(done);
   results.data_result(std::move(result), done.wrote);
   return true;
 }

@@ -38,7 +38,7 @@ CAPSTAN_KEY_MUTANT(outline_keeps_root);
 CAPSTAN_KEY_MUTANT(last_part_precedes_checkpoint);
 CAPSTAN_KEY_MUTANT(partial_merge_forgotten);
 CAPSTAN_KEY_MUTANT(stale_part_forgotten);
-// Conversion (ap/replica/conversion.h)
+// Conversion (ap/legacy/legacy.h)
 CAPSTAN_KEY_MUTANT(mark_converted_to_delete);
 CAPSTAN_KEY_MUTANT(seal_unconverted);
 CAPSTAN_KEY_MUTANT(deferred_delete_unconverted);

@@ -33,7 +33,7 @@ struct KeyNotes {
   bool awaits_time = false, awaits_write = false;
   bool has_hidden_values = false;
   bool awaits_first_member = false;  // to make a stable expiry a delete
-  bool has_old_rows = false;         // ap/replica/conversion.h has yet to move some cells
+  bool has_old_rows = false;         // ap/legacy/legacy.h has yet to move some cells
 
   bool has_garbage() const { return awaits_time || awaits_write; }
 };

@@ -17,8 +17,8 @@
 #include <utility>
 #include <vector>
 
+#include "ap/legacy/expiry_rows.h"
 #include "ap/replica/local_writer.h"
-#include "ap/replica/moment.h"
 #include "ap/replica/stability.h"
 
 namespace capstan::ap::legacy {

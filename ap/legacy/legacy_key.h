@@ -12,7 +12,7 @@
 //
 // The last five make the key pending, and so does an expiry time that does not name the writes that
 // it holds. Two replicas can have different results for a pending key although they have the same
-// writes (ap/replica/conversion.h).
+// writes (ap/legacy/legacy.h).
 //
 // Invariants: a register without its value is never visible. If no replica finds a key pending,
 // the result for later rows is later in the order of the key's join.
@@ -25,8 +25,8 @@
 #include <utility>
 #include <vector>
 
-#include "ap/replica/conversion.h"
-#include "ap/replica/moment.h"
+#include "ap/legacy/expiry_rows.h"
+#include "ap/legacy/legacy.h"
 #include "crdt/key/key.h"
 
 namespace capstan::ap::legacy {

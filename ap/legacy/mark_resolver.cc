@@ -5,8 +5,8 @@
 #include <vector>
 
 #include "ap/engine/mutants.h"
+#include "ap/legacy/expiry_rows.h"
 #include "ap/legacy/row_replica.h"
-#include "ap/replica/moment.h"
 #include "core/util/check.h"
 #include "datatypes/element.h"
 

@@ -22,7 +22,7 @@ bool spare_renewed(ExpiryMark& mark, const Renewal& renewal, const Cell& local, 
   for (const CounterSlot& hidden : mark.counts.slots()) {
     const CounterSlot* slot = visible.find(hidden.actor);
     if (slot == nullptr || slot->begun != hidden.begun || !slot->live() ||
-        slot->seen >= hidden.last || !time.saw_increments(*slot, is_key)) {
+        slot->seen >= hidden.last || !saw_increments(time, *slot, is_key)) {
       rest.take(hidden);
       continue;
     }

@@ -26,8 +26,8 @@
 #include <string>
 #include <vector>
 
+#include "ap/legacy/expiry_rows.h"
 #include "ap/replica/expiry_mark.h"
-#include "ap/replica/moment.h"
 
 namespace capstan::ap::legacy {
 

@@ -9,7 +9,7 @@
 #include "ap/engine/client_store.h"
 #include "ap/engine/executed.h"
 #include "ap/legacy/row_replica.h"
-#include "ap/replica/moment.h"
+#include "ap/legacy/expiry_rows.h"
 #include "ap/wire/packed.h"
 #include "core/util/coding.h"
 #include "datatypes/data_command.h"

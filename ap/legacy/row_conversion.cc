@@ -1,3 +1,20 @@
+// Converts the rows of cluster versions 1 to 4 into keys while the replica serves clients. Each
+// replica converts its own store, so a partition delays nothing.
+//
+//     rows ── begin(), logged ──► converting ── step() ... ──► keys
+//
+// After begin() no row changes, and the replica exchanges only keys. A read builds an unconverted
+// key from its rows (ap/legacy/legacy_key.h). The first change of the key, or else step(), stores
+// that result and erases the rows. This is not logged, because it gives the same result after a
+// crash. A large key moves in several steps, and its head comes first.
+//
+// Replicas can convert a pending key differently. A replica therefore publishes such a key with a
+// write that makes its peers fetch it whole. Each peer then does the same, once. All end with the
+// join of their results. A sync must not carry a result without that write, so a replica converts
+// the keys of its change index first, and serves no sync while it owes such a write.
+//
+// Invariant: a key has either rows, or a head, or a head with KeyNotes::has_old_rows.
+//
 // The rows of a conversion in kKeySpace (notation: core/util/coding.h):
 //
 //   'c'        u8 rows remain, vector of the writes at the beginning
@@ -13,8 +30,8 @@
 
 #include "ap/key/mutants.h"
 #include "ap/key/row_place.h"
+#include "ap/legacy/legacy.h"
 #include "ap/legacy/legacy_key.h"
-#include "ap/replica/conversion.h"
 #include "ap/wire/packed.h"
 #include "core/storage/memory_base.h"
 #include "core/util/check.h"

@@ -1,4 +1,4 @@
-// The replica's part of the expiry of rows (ap/replica/row_expiry.h). The other files of this
+// The replica's part of the expiry of rows (ap/legacy/legacy.h). The other files of this
 // folder reach it through rows_of().
 //
 // An incarnation is a timestamp. A node that starts from an old copy can write below an incarnation

@@ -6,7 +6,7 @@
 #include <string>
 
 #include "ap/legacy/expiry_sealer.h"
-#include "ap/replica/row_expiry.h"
+#include "ap/legacy/legacy.h"
 
 namespace capstan::ap::legacy {
 

@@ -6,8 +6,8 @@
 
 #include "ap/engine/mutants.h"
 #include "ap/legacy/deferred_expiry.h"
+#include "ap/legacy/expiry_rows.h"
 #include "ap/legacy/row_replica.h"
-#include "ap/replica/moment.h"
 #include "ap/wire/mutants.h"
 #include "datatypes/data_elements.h"
 #include "datatypes/key_removal.h"

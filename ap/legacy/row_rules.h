@@ -16,16 +16,19 @@
 #include <string>
 
 #include "ap/engine/data_rules.h"
+#include "ap/engine/key_count.h"
+#include "ap/legacy/legacy.h"
 #include "ap/legacy/reclaimer.h"
 #include "datatypes/data_removals.h"
 #include "datatypes/rank_index.h"
 
 namespace capstan::ap::legacy {
 
-class RowRules final : public DataRules {
+class RowRules final : private RowRequests, public DataRules {
  public:
   RowRules(const EngineConfig& config, Replica& replica, Table& table)
-      : config_(config),
+      : DataRules(this),
+        config_(config),
         replica_(replica),
         table_(table),
         rank_indexes_(table, Space::kCell, is_tombstone) {}
@@ -48,23 +51,22 @@ class RowRules final : public DataRules {
   void after_merge(bool may_send, bool may_write) override;
   void clock_verified() override;
   bool prepare(const RequestBody& write, const std::function<bool()>& may_apply) override;
-  bool needs_trial(const RequestBody& write) override;
-  bool needs_trial(const PutRequest& write) override;
-  bool needs_trial(const DataCommand& command, const DataRequest& write) override;
+  bool needs_trial(AnyWrite write) override;
   void before_grant(std::int64_t lease, RequestBudget& budget) override;
   void after_write(Executed& done) override;
-  bool has_expired(ByteView key) const override;
-  bool awaits_contents(const KeyBounds& bounds, bool quorum_only) const override {
-    return marks_.awaits_contents(bounds, quorum_only);
-  }
+  bool awaits_contents(const Request* request, bool all_reachable) const override;
   std::optional<KeyCount> deleted_keys(bool may_scan) const override;
 
  private:
+  bool has_expired(ByteView key) const;
   // Every live key in the bounds, ascending, with its cell.
   void scan(const KeyBounds& bounds, RequestBudget& budget, const Visitor& visit);
   bool discard_expired(const KeyBounds& bounds, RequestBudget& budget);
   void count_as_write(Executed& done) const;
 
+  bool exceeds_estimate(const RequestBody& write);
+  bool exceeds_estimate(const PutRequest& write);
+  bool exceeds_estimate(const DataRequest& write);
   bool holds_collection(const std::string& key) const;
   bool drops_collection(const std::string& key, bool replaces) const;
   bool drops_collection(const TxnRequest& txn) const;

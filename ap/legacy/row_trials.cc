@@ -1,15 +1,20 @@
-// Finds the writes to rows (ap/legacy/row_rules.h) that must first remove what is left of a key.
+// Finds the writes to rows (ap/legacy/row_rules.h) that must first remove what is left of a key,
+// and the reads that must wait for the contents of a renewed one.
 #include <algorithm>
 #include <functional>
 #include <string>
 #include <variant>
 
+#include "ap/engine/mutants.h"
+#include "ap/engine/unnamed_keys.h"
 #include "ap/legacy/deferred_expiry.h"
 #include "ap/legacy/replica_data.h"
 #include "ap/legacy/row_replica.h"
 #include "ap/legacy/row_rules.h"
+#include "ap/wire/mutants.h"
 #include "datatypes/data_elements.h"
 #include "engine/request_cost.h"
+#include "engine/request_keys.h"
 #include "engine/request_traits.h"
 
 namespace capstan::ap::legacy {
@@ -40,21 +45,46 @@ bool RowRules::prepare(const RequestBody& write, const std::function<bool()>& ma
   return ready;
 }
 
-bool RowRules::needs_trial(const RequestBody& write) {
+// At `local`, a renewed key stays expired until its contents are back (ap/legacy/mark_rules.h).
+bool RowRules::awaits_contents(const Request* request, bool all_reachable) const {
+  if (request == nullptr) return marks_.awaits_contents(KeyBounds::between({}, {}), false);
+  if (!replica_.row_expiry().pending().awaits_contents ||
+      request->levels.read <= ConsistencyLevel::kLocal || mutants::contents_not_awaited) {
+    return false;
+  }
+  bool awaits = false;
+  // A quorum read owes nothing to a `local` renewal, so it does not wait for a missing member.
+  const bool quorum_only = request->levels.read == ConsistencyLevel::kQuorum && !all_reachable &&
+                           !mutants::local_renewal_awaited;
+  const auto check = [&](const KeyBounds& bounds) {
+    awaits |= marks_.awaits_contents(bounds, quorum_only);
+  };
+  each_named_range(request->body, check);
+  if (uses_lease(request->body)) check(KeyBounds::between(std::string(kElementArea), {}));
+  if (uses_unnamed_keys(request->body)) check(KeyBounds::between({}, {}));
+  return awaits;
+}
+
+bool RowRules::needs_trial(AnyWrite write) {
+  return std::visit([this](const auto* one) { return exceeds_estimate(*one); }, write);
+}
+
+bool RowRules::exceeds_estimate(const RequestBody& write) {
   const auto* put = std::get_if<PutRequest>(&write);
   const auto* txn = std::get_if<TxnRequest>(&write);
   const auto* erase = std::get_if<DeleteRangeRequest>(&write);
   return (erase != nullptr && has_remains(erase->range.key)) ||
-         (put != nullptr && needs_trial(*put)) ||
+         (put != nullptr && exceeds_estimate(*put)) ||
          (txn != nullptr && (drops_collection(*txn) || has_remains(*txn)));
 }
 
-bool RowRules::needs_trial(const PutRequest& write) {
+bool RowRules::exceeds_estimate(const PutRequest& write) {
   return holds_collection(write.key) || has_remains(write.key);
 }
 
 // A delete scans only if its key holds a collection.
-bool RowRules::needs_trial(const DataCommand& command, const DataRequest& write) {
+bool RowRules::exceeds_estimate(const DataRequest& write) {
+  const DataCommand& command = *command_of(write);
   return (!is_short_command(write) && holds_collection(write.args[1])) ||
          has_remains(command, write) || drops_collection(command, write);
 }

@@ -16,12 +16,12 @@
 #include <utility>
 #include <vector>
 
+#include "ap/legacy/legacy.h"
 #include "ap/replica/books.h"
 #include "ap/replica/cell_snapshots.h"
 #include "ap/replica/change_index.h"
 #include "ap/replica/journal.h"
 #include "ap/replica/key_listing.h"
-#include "ap/replica/row_expiry.h"
 #include "ap/replica/saved_state.h"
 #include "datatypes/expiry.h"
 #include "datatypes/index_batch.h"
@@ -92,7 +92,7 @@ class CellStore {
   }
   void unindex_key(Bucket bucket, const Dot& dot) { index_.remove(bucket, dot); }
   void update_listings(Bucket bucket, const std::string& key, bool added, bool is_key = false);
-  // For ap/replica/conversion.h. Erased rows keep their entries in the change index, and take no
+  // For ap/legacy/legacy.h. Erased rows keep their entries in the change index, and take no
   // revision.
   void rename_index(const ChangeIndex::Renamer& name_for) { index_.rename(name_for); }
   void erase_converted(std::span<const std::pair<std::string, Cell>> rows);

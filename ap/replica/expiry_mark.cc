@@ -9,7 +9,6 @@
 #include <algorithm>
 #include <utility>
 
-#include "ap/replica/moment.h"
 #include "ap/replica/user_rows.h"
 #include "ap/wire/packed.h"
 #include "core/util/coding.h"
@@ -151,38 +150,6 @@ Cell without_marks(Cell cell) {
   cell.hidden = {};
   cell.marked = false;
   return cell;
-}
-
-std::vector<Renewal> renewals_of(const Cell& expiry_row, const Cell& key) {
-  const std::vector<Moment> applicable =
-      applicable_expiries(moments_of(expiry_row.siblings), content_of(key));
-  std::vector<Renewal> renewals;
-  for (const Sibling& one : expiry_row.siblings.all()) {
-    if (!one.value) continue;
-    Moment time = decode_moment(*one.value);
-    const bool applies = (time.content && time.content == key.tag.dot) ||
-                         std::ranges::find(applicable, time) != applicable.end();
-    if (time.open() && applies) renewals.push_back({one.dot, std::move(time)});
-  }
-  return renewals;
-}
-
-// A time that was set after the mark begins a new window, unless it continues an overruling one.
-std::optional<ExpiryMark> overruled_mark(const Cell& expiry_row, const Cell& key) {
-  if (!key.marked) return std::nullopt;
-  const std::vector<Renewal> renewals = renewals_of(expiry_row, key);
-  for (auto& entry : marks_of(key.siblings)) {
-    const auto overrules = [&](const Renewal& one) {
-      const Moment& time = one.time;
-      const bool is_concurrent = time.seen ? !time.seen->covers(entry.first)
-                                           : !time.content || time.content == entry.second.hides;
-      return one.overrules(entry.second) && (is_concurrent || time.continues);
-    };
-    if (entry.second.unanswered && std::ranges::any_of(renewals, overrules)) {
-      return std::move(entry.second);
-    }
-  }
-  return std::nullopt;
 }
 
 }  // namespace capstan::ap

@@ -1,6 +1,6 @@
 // The format of a mark, which is a sibling of a row that hides its expired writes. Rows are the
 // stored form up to cluster version 4, and the form in which a mode switch and an import read any
-// store (ap/replica/row_view.h). ap/legacy/mark_rules.h tells when marks are written.
+// store (ap/replica/row_view.h).
 //
 // Invariants:
 //   E1  A mark changes neither the tag nor the counter of a cell. Removing it undoes the expiry.
@@ -55,19 +55,5 @@ void apply_marks(Cell& cell, const Cell* before);
 ExpiryMark combined_mark(const Cell& cell);
 // The cell as it will be if no renewal overrules its marks, except for the tag of the tombstone.
 Cell without_marks(Cell cell);
-
-// An open expiry time, and the write that has set it.
-struct Renewal {
-  Dot dot;
-  Moment time;
-
-  bool overrules(const ExpiryMark& mark) const {
-    return time.ms > mark.ms && !mark.seen.covers(dot);
-  }
-};
-// The open times in a key's expiry row that apply to the key's own cell.
-std::vector<Renewal> renewals_of(const Cell& expiry_row, const Cell& key);
-// The unanswered mark of a key's own cell that a time in its expiry row overrules.
-std::optional<ExpiryMark> overruled_mark(const Cell& expiry_row, const Cell& key);
 
 }  // namespace capstan::ap

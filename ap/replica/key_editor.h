@@ -50,7 +50,7 @@ class KeyEditor {
   void discard(ByteView key, ByteView element, std::span<const Dot> writes, const Dot& winner);
   // Replaces a deadline that a slow clock has set, even if it has passed.
   void postpone(ByteView key, std::int64_t deadline, std::int64_t lease);
-  // See ap/replica/conversion.h.
+  // See ap/legacy/legacy.h.
   void publish_conversion(ByteView key);
   // Writes the expiry that is due. `is_final`: no renewal can be missing here.
   bool expire(ByteView key, bool is_final);

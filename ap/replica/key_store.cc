@@ -6,7 +6,7 @@
 #include <algorithm>
 
 #include "ap/key/row_place.h"
-#include "ap/replica/conversion.h"
+#include "ap/legacy/legacy.h"
 #include "core/util/check.h"
 #include "core/util/concat.h"
 #include "core/util/sliced_task.h"

@@ -52,7 +52,7 @@ class KeyStore {
     Dot write;
   };
 
-  // The rows of earlier cluster versions (ap/replica/conversion.h).
+  // The rows of earlier cluster versions (ap/legacy/legacy.h).
   class Unconverted {
    public:
     // Stores the key if it still has rows.

@@ -29,7 +29,7 @@ enum class RecordKind : std::uint8_t {
   kVoter = 12,        // kMark: the row kVoterName; needs cluster version 3
   kConflicts = 13,    // kMark: entries of another conflict log; needs cluster version 4
   kAfterMerge = 14,   // kDelta: as kLocal, but it follows the next merge (ap/replica/key_merger.h)
-  kStoresKeys = 15,   // kMark: the conversion begins or ends (ap/replica/conversion.h)
+  kStoresKeys = 15,   // kMark: the conversion begins or ends (ap/legacy/legacy.h)
 };
 
 // Numbers in a kInUse record, which release 0.1.0 ignores. An even number ends the provisional

@@ -18,20 +18,16 @@
 #include "ap/replica/moment.h"
 
 #include <algorithm>
-#include <cstddef>
 #include <cstdint>
-#include <functional>
 #include <optional>
 #include <string>
 #include <utility>
 #include <vector>
 
-#include "ap/replica/expiry_mark.h"
 #include "ap/wire/packed.h"
 #include "core/util/coding.h"
 #include "datatypes/element.h"
 #include "datatypes/expiry.h"
-#include "datatypes/type_index.h"
 
 namespace capstan::ap {
 namespace {
@@ -44,27 +40,6 @@ constexpr std::uint8_t kMomentSeen = 16;
 constexpr std::uint8_t kMomentTotals = 32;
 constexpr std::uint8_t kMomentContinues = 64;
 constexpr std::uint8_t kMomentAtQuorum = 128;
-
-std::optional<Cell> stored_cell(const Table& table, ByteView name) {
-  std::optional<Cell> cell;
-  table.show(Space::kCell, name, [&](ByteView bytes) { read_cell(bytes, cell.emplace()); });
-  return cell;
-}
-
-// Omits the value of a plain register, which can be large. No expiry rule reads it.
-std::optional<Cell> stored_metadata(const Table& table, ByteView name) {
-  std::optional<Cell> cell;
-  table.show(Space::kCell, name, [&](ByteView bytes) {
-    bytes.remove_suffix(register_value(bytes).value_or(ByteView()).size());
-    read_cell(bytes, cell.emplace());
-  });
-  return cell;
-}
-
-std::uint64_t stored_generation(const Table& table, const std::string& key) {
-  const std::optional<Cell> row = stored_cell(table, generation_name(key));
-  return row && row->live() ? std::stoull(row->value) : 0;
-}
 
 Moment read_moment(Reader& in) {
   Moment moment;
@@ -89,21 +64,6 @@ Moment read_moment(Reader& in) {
 }
 
 }  // namespace
-
-bool may_have_cell(const Table& table, const std::string& key, std::size_t cells_max,
-                   const std::function<bool(const Cell&, bool is_key)>& matches) {
-  const std::optional<Cell> own = stored_metadata(table, key);
-  bool found = own && own->live() && matches(*own, true);
-  std::size_t searched = 0;
-  for (const std::string& collection : live_collections(table, key)) {
-    table.scan(Space::kCell, collection, end_of_collection(collection), [&](ByteView, ByteView at) {
-      found =
-          found || ++searched > cells_max || (!is_tombstone(at) && matches(decode_cell(at), false));
-      return !found;
-    });
-  }
-  return found;
-}
 
 std::string encode_moment(const Moment& moment) {
   std::string out;
@@ -154,56 +114,10 @@ std::vector<Moment> moments_of(const Siblings& siblings) {
   return all;
 }
 
-Dot timed_content(const std::optional<Cell>& cell, const Cell& expiry_row) {
-  if (!cell || !cell->marked || !cell->deletes) return content_of(cell);
-  const std::optional<ExpiryMark> mark = overruled_mark(expiry_row, *cell);
-  const auto keeps_register = [&](const Renewal& one) {
-    return one.time.content == cell->tag.dot && one.overrules(*mark);
-  };
-  const bool is_kept = mark && std::ranges::any_of(renewals_of(expiry_row, *cell), keeps_register);
-  return is_kept ? cell->tag.dot : Dot();
-}
-
-std::vector<Moment> applicable_moments(const Table& table, const std::string& key) {
-  const std::optional<Cell> row = stored_cell(table, expiry_name(key));
-  if (!row || !row->live()) return {};
-  return applicable_expiries(moments_of(row->siblings),
-                             timed_content(stored_metadata(table, key), *row));
-}
-
-bool has_survivors(const Table& table, const std::string& key, const std::vector<Moment>& times) {
-  return may_have_cell(table, key, kSearchedCellsMax, [&](const Cell& cell, bool is_key) {
-    return !is_whole(sealed_part(times, cell, is_key), cell);
-  });
-}
-
 std::int64_t lost_deadline(ByteView key, const Cell& loser, const Cell& expiry_row) {
   if (is_element(key) || loser.deletes) return 0;
   const std::optional<Moment> expiry = latest_moment(expiry_row, loser.tag.dot);
   return expiry && expiry->ms < kNever ? expiry->ms : 0;
-}
-
-std::vector<std::string> possible_collections(const Table& table, const std::string& key) {
-  const std::uint64_t generation = stored_generation(table, key);
-  std::vector<std::string> names;
-  for (const DataType type : kTypesWithoutStreams) {
-    names.push_back(collection_name(key, type, generation));
-  }
-  std::ranges::sort(names);
-  return names;
-}
-
-std::vector<std::string> live_collections(const Table& table, const std::string& key) {
-  // The count leaves out the collections of leases, whose keys are elements.
-  if (!is_element(key) && collections(table) == 0) return {};
-  static_assert(std::ranges::is_sorted(kTypesWithoutStreams));
-  const std::uint64_t generation = stored_generation(table, key);
-  CollectionSizes sizes(key, generation);
-  std::vector<std::string> names;
-  for (const DataType type : kTypesWithoutStreams) {
-    if (sizes.of(table, type) > 0) names.push_back(collection_name(key, type, generation));
-  }
-  return names;
 }
 
 }  // namespace capstan::ap

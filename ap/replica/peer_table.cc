@@ -61,7 +61,8 @@ bool PeerTable::is_overtaken(MemberId id, const Beat& beat) const {
 void PeerTable::record(MemberId id, const Beat& beat) {
   Peer& peer = peers_.at(id);
   CAPSTAN_ASSERT(peer.actor == beat.actor);
-  peer.claim = {beat.vector, beat.time, beat.group, beat.keeps_back, beat.you, beat.conflicts};
+  peer.claim = {beat.vector, beat.time,      beat.group,       beat.keeps_back,
+                beat.you,    beat.conflicts, beat.excludes_you};
   peer.ahead_hash = beat.ahead_hash;
   peer.past_lives = beat.past_lives;
   peer.forgotten = beat.forgotten;

@@ -31,6 +31,9 @@ struct Claim {
   bool keeps_back = false;
   Actor you;
   ConflictSummary conflicts = {};
+  bool excludes_you = false;
+
+  bool pauses_collection() const { return keeps_back || excludes_you; }
 };
 
 class PeerTable {

@@ -6,7 +6,7 @@
 #include <utility>
 #include <vector>
 
-#include "ap/replica/conversion.h"
+#include "ap/legacy/legacy.h"
 #include "ap/replica/expiry_mark.h"
 #include "ap/replica/log_record.h"
 #include "ap/replica/salvaged_keys.h"

@@ -325,7 +325,11 @@ Beat Replica::beat(MemberId to) const {
   out.clock = trusted_stamp();
   out.time = all_durable ? wall() : durable.time;
   out.keeps_back = all_durable ? withholds_writes() : durable.keeps_back;
-  out.keeps_back |= std::ranges::count(excluded_, to) > 0 && !mutants::excluded_member_collects;
+  // An exclusion must not delay this member's removal: once it has left the Raft log, it never
+  // learns that the exclusion has ended.
+  const bool has_flag = cluster_version() >= ClusterVersion::k5 && !mutants::exclusion_holds_leaver;
+  (has_flag ? out.excludes_you : out.keeps_back) |=
+      std::ranges::count(excluded_, to) > 0 && !mutants::excluded_member_collects;
   out.forgotten = durable.forgotten;
   out.exposed = exposed_.sound_actor() != actor();
   out.group = durable.group;

@@ -43,7 +43,7 @@
 #include <vector>
 
 #include "ap/replica/conflict_exchange.h"
-#include "ap/replica/conversion.h"
+#include "ap/legacy/legacy.h"
 #include "ap/replica/key_seeder.h"
 #include "ap/replica/key_sweeper.h"
 #include "ap/replica/rebuild.h"
@@ -116,7 +116,7 @@ class Replica {
 
   // See ReplicaOptions::stores_keys.
   bool stores_keys() const { return keys_.is_active(); }
-  // See ap/replica/conversion.h. convert() returns whether more work is due.
+  // See ap/legacy/legacy.h. convert() returns whether more work is due.
   bool convert(bool may_write);
   bool is_converting() const { return conversion_->is_running(); }
   std::uint64_t converted_rows() const { return conversion_->converted_rows(); }

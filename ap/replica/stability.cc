@@ -73,7 +73,7 @@ Micros Stability::complete_until() const {
   Micros time = causal_.time().now;
   // A member with salvaged rows has yet to publish some of its earlier writes.
   for (const auto& [peer, claims] : claims_) {
-    time = std::min(time, claims.settled.keeps_back ? 0 : claims.settled.time);
+    time = std::min(time, claims.settled.pauses_collection() ? 0 : claims.settled.time);
   }
   return time;
 }
@@ -88,9 +88,9 @@ void Stability::collect(bool salvaging, const std::optional<VersionVector>& limi
   CAPSTAN_ASSERT(claims_.size() == peers_.all().size());
   for (auto& [peer, claims] : claims_) settle_candidates(claims);
   // A rebuilt replica compares its salvaged cells with the others' values and tombstones.
-  const auto salvages = [](const auto& at) { return at.second.settled.keeps_back; };
+  const auto pauses = [](const auto& at) { return at.second.settled.pauses_collection(); };
   collectable_ = {};
-  if (salvaging || std::ranges::any_of(claims_, salvages)) return;
+  if (salvaging || std::ranges::any_of(claims_, pauses)) return;
   // A peer may have raised the horizon further, but only what is known here to be stable can go.
   collectable_ = stable();
   if (limit) collectable_.meet(*limit);

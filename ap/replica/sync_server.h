@@ -1,7 +1,7 @@
 // The answering side of anti-entropy. It sends the cells that the requester lacks, bucket by
 // bucket, in slices of up to 1 MiB. All slices of a session come from one snapshot
 // (ap/replica/cell_snapshots.h). No snapshot is taken while the replica publishes a sync itself,
-// or has yet to publish a converted key (ap/replica/conversion.h).
+// or has yet to publish a converted key (ap/legacy/legacy.h).
 //
 // A requester below the GC horizon, such as a restored backup, needs a full sync (I8 in
 // ap/replica/replica.h). The replicas then use a sketch (ap/wire/sketch.h) to find the cells that

@@ -114,6 +114,9 @@ struct Beat {
   bool exposed = false;  // its life may have forgotten deletes that it once agreed to
   // The sender has salvaged writes to restore (ap/replica/refill.h).
   bool keeps_back = false;
+  // A mode switch excludes the receiver, so it must keep its tombstones for its orphan report.
+  // Before cluster version 5, `keeps_back` says this too.
+  bool excludes_you = false;
   std::uint64_t group = 0;  // hash of who belongs, as the sender durably knows (ap/wire/group.h)
   std::uint64_t past_lives = 0;  // name of those it durably knows (ap/replica/past_lives.h)
   bool names_more = false;       // and that name stands for the rest of `vector`
@@ -165,7 +168,7 @@ struct SyncRequest {
   // equal ones need not travel.
   bool full = false;
   std::vector<Hash128> digests;
-  bool stores_keys = false;  // the server must have the same layout (ap/replica/conversion.h)
+  bool stores_keys = false;  // the server must have the same layout (ap/legacy/legacy.h)
   // The keys that must be sent whole, because the requester has dropped parts that a delta needs.
   bool small_keys_whole = false;               // if they have a new TTL
   bool all_keys_whole = false;                 // the list would be too long

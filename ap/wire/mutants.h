@@ -108,6 +108,7 @@ CAPSTAN_AP_MUTANT(late_time_outlasted);  // expired contents take the TTL of a c
 CAPSTAN_AP_MUTANT(cleanup_adds);         // the removal of expired increments counts as an addition
 
 CAPSTAN_AP_MUTANT(excluded_member_collects);  // it drops a tombstone before its orphan report
+CAPSTAN_AP_MUTANT(exclusion_holds_leaver);  // it never releases a member that still excludes it
 CAPSTAN_AP_MUTANT(lone_joiner_collects);      // it garbage-collects before it knows the members
 CAPSTAN_AP_MUTANT(displaced_actor_kept);  // a running peer stays refused after another disk's beat
 

@@ -40,10 +40,11 @@ void fields(auto io, Like<Beat> auto& b) {
   io.flags(names_you);
   if (names_you) io.custom(b.you, put_actor, read_actor);
   int flags = b.exposed | b.keeps_back << 1 | b.names_more << 2 | static_cast<int>(b.login) << 3 |
-              int{!b.zone.empty()} << 5;
-  io.u8(flags, 63);
+              int{!b.zone.empty()} << 5 | b.excludes_you << 6;
+  io.u8(flags, 127);
   io.assign(b.exposed, (flags & 1) != 0);
   io.assign(b.keeps_back, (flags & 2) != 0);
+  io.assign(b.excludes_you, (flags & 64) != 0);
   io.assign(b.names_more, (flags & 4) != 0);
   io.assign(b.login, static_cast<Beat::Login>(flags >> 3 & 3));
   io.require(b.login <= Beat::Login::kRequired);

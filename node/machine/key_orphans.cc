@@ -4,9 +4,9 @@
 #include <optional>
 #include <utility>
 
+#include "ap/engine/mutants.h"
 #include "ap/key/row_place.h"
 #include "datatypes/expiry.h"
-#include "node/machine/mutants.h"
 
 namespace capstan::node {
 namespace {
@@ -25,7 +25,7 @@ void add_element_orphans(const KeyOrphans::Sources& from, const ap::StoredKey& k
   if (change.is_expiry && from.log.changed_since_switch(from.rule, std::string(key.name()))) {
     change.kind = kNone;
   }
-  if (!is_own && !has_row && mutants::orphan_renewal_dropped) change.kind = kNone;
+  if (!is_own && !has_row && ap::mutants::orphan_renewal_dropped) change.kind = kNone;
   // A renewed counter returns with its contents, as a renewed string does.
   if (change.kind == kIncrement && change.value && !is_own && !has_row && !change.was_reported) {
     change.kind = kValue;
@@ -35,7 +35,7 @@ void add_element_orphans(const KeyOrphans::Sources& from, const ap::StoredKey& k
     change.kind = kValue;
   }
   const bool may_exist = has_row || (change.was_reported && change.existed.value_or(false) &&
-                                     !mutants::orphan_delete_dropped);
+                                     !ap::mutants::orphan_delete_dropped);
   if (change.loss && (change.loss->contents.value || may_exist)) {
     step.add({.member = {}, .name = name, .value = change.loss->contents.value});
   }
@@ -69,12 +69,12 @@ void add_element_orphans(const KeyOrphans::Sources& from, const ap::StoredKey& k
 void add_ttl_orphan(const KeyOrphans::Sources& from, const std::string& key,
                     const ap::ExcludedKey& merge, OrphanStep& step) {
   ap::ExcludedKey::TtlChange change = merge.ttl();
-  if (!change.outline || mutants::orphan_ttl_dropped) return;
+  if (!change.outline || ap::mutants::orphan_ttl_dropped) return;
   const bool is_unchanged = !from.log.changed_since_switch(from.rule, key);
   const bool is_shown = merge.shows_own_cells();
   const std::int64_t deadline = std::min(change.after, kNever);
   const bool differs = deadline != step.logged_deadline(key);
-  const bool overrides = change.was_reported && !mutants::orphan_persist_dropped;
+  const bool overrides = change.was_reported && !ap::mutants::orphan_persist_dropped;
   const bool is_reported = change.after != change.before
                                ? (differs || overrides) && (is_unchanged || is_shown)
                                : differs && is_unchanged && is_shown && !change.was_reported;

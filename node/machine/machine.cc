@@ -246,6 +246,9 @@ std::shared_ptr<const Catalog> Machine::catalog() const {
 }
 
 ap::Engine* Machine::ap_engine(Epoch epoch) const {
+  // The group that a CP keyspace has left holds its rows until it evicts them, but serves none.
+  const KeyspaceRule* rule = groups_.rule(epoch);
+  if (rule != nullptr && rule->mode == Mode::kCp && !mutants::old_group_watched) return nullptr;
   return keyspaces_ ? keyspaces_->find(epoch) : nullptr;
 }
 
@@ -259,12 +262,9 @@ Engine* Machine::default_keyspace_engine() const {
 }
 
 Engine* Machine::engine_of(Epoch epoch) const {
-  // A CP keyspace has an AP engine too, until the group that it has left evicts its rows.
-  ap::Engine* const group = ap_engine(epoch);
-  if (group != nullptr && mutants::old_group_watched) return group;
+  if (ap::Engine* const group = ap_engine(epoch)) return group;
   const KeyspaceRule* rule = groups_.rule(epoch);
-  if (rule != nullptr && rule->mode == Mode::kCp) return log();
-  return group;
+  return rule != nullptr && rule->mode == Mode::kCp ? log() : nullptr;
 }
 
 void Machine::receive(MemberId from, PeerMessage message) {

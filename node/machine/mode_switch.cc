@@ -4,7 +4,7 @@
 #include <utility>
 
 #include "ap/engine/key_outlines.h"
-#include "ap/engine/left_out_expiry.h"
+#include "ap/engine/left_out.h"
 #include "ap/engine/removal_markers.h"
 #include "ap/gossip/members.h"
 #include "core/api/switch_phase.h"

@@ -51,10 +51,6 @@ CAPSTAN_NODE_MUTANT(empty_voter_counted);      // it counts towards the quorum f
 CAPSTAN_NODE_MUTANT(removal_checked_once);     // a removal misses a loss during its grace period
 
 // Orphans and misrouted writes
-CAPSTAN_NODE_MUTANT(orphan_ttl_dropped);      // an excluded member does not report its TTLs
-CAPSTAN_NODE_MUTANT(orphan_renewal_dropped);  // it reports a renewal without the contents
-CAPSTAN_NODE_MUTANT(orphan_delete_dropped);   // nor its delete of another member's orphan
-CAPSTAN_NODE_MUTANT(orphan_persist_dropped);  // nor its removal of that orphan's TTL
 CAPSTAN_NODE_MUTANT(orphan_ttl_unlisted);     // a TTL that cannot be merged is discarded
 CAPSTAN_NODE_MUTANT(orphan_beats_removal);    // an orphaned RW.ADD undoes a concurrent RW.REM
 CAPSTAN_NODE_MUTANT(orphan_also_misrouted);   // an orphan also enters the conflict log

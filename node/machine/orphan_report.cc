@@ -7,8 +7,7 @@
 #include <vector>
 
 #include "ap/engine/left_out.h"
-#include "ap/engine/left_out_expiry.h"
-#include "ap/replica/moment.h"
+#include "ap/legacy/legacy.h"
 #include "ap/wire/packed.h"
 #include "datatypes/element.h"
 #include "datatypes/expiry.h"
@@ -33,134 +32,48 @@ std::vector<std::string> inner_prefixes_at_switch(const cp::Keyspaces& log,
   return prefixes;
 }
 
-}  // namespace
-
-// One step of the report, if the log has the outlines of rows.
-class OrphanReport::Batch {
+class RowLog final : public ap::legacy::OrphanLog {
  public:
-  Batch(const cp::Keyspaces& log, const KeyspaceRule& rule,
-        const ap::LeftOutExpiry::Replicas& replicas, OrphanStep& step)
-      : log_(log), rule_(rule), replicas_(replicas), step_(step) {}
+  RowLog(const cp::Keyspaces& log, const KeyspaceRule& rule, const OrphanReport::Store& store,
+         OrphanStep& step)
+      : log_(log), rule_(rule), store_(store), step_(step) {}
 
-  void add_row(const std::string& name, const ap::Cell& cell) {
-    const std::string key = key_of_row(name);
-    if (key.empty()) return;  // an internal row
-    const bool unreported = ap::is_beyond(cell, replicas_.cut);
-    if (!unreported && !replicas_.rows.get(Space::kCell, expiry_name(key))) return;
-    // A collection that has started again has no expiry row, so the second pass misses it.
-    if (key != restarted_key_ && name != key && cell.live() && log_.row(expiry_name(key)) &&
-        !replicas_.rows.get(Space::kCell, expiry_name(key))) {
-      restarted_key_ = key;
-      add_expiry(key);
-    }
-    const ap::LeftOutExpiry& expiry = expiry_of(key);
-    const bool is_hidden = cell.marked && !cell.live();
-    if (!is_hidden && !expiry.removes(name, cell)) {
-      if (!add_renewed(name, cell, expiry) && unreported) {
-        add_cell(name, expiry.unmarked(cell), false);
-      }
-    } else if (log_.row(name) && !log_.changed_since_switch(rule_, key)) {
-      if (is_hidden && expiry.marks_reach_others()) add_cell(name, expiry.unmarked(cell), true);
-      const auto deleted = is_hidden ? std::nullopt : expiry.after_expiry(expiry.unmarked(cell));
-      if (deleted) add_cell(name, *deleted, true);
-    }
-    if (name == key && is_plain(key)) add_expiry(key);
+  bool has_row(const std::string& name) const override { return log_.row(name).has_value(); }
+  std::optional<std::string> outline(ByteView name) const override {
+    return log_.outline(rule_, name);
   }
-
-  void add_expiry_row(const std::string& name, const ap::Cell& cell) {
-    if (!ap::is_key_expiry(name) || !ap::is_beyond(cell, replicas_.cut)) return;
-    if (const std::string key = key_of_row(name); !is_plain(key)) add_expiry(key);
+  bool may_have_had(const std::string& name) const override {
+    return log_.may_have_had(rule_, name);
   }
+  bool changed_since_switch(const std::string& key) const override {
+    return log_.changed_since_switch(rule_, key);
+  }
+  std::int64_t logged_deadline(const std::string& key) const override {
+    return step_.logged_deadline(key);
+  }
+  bool had_removal_marker(const std::string& name) const override {
+    return step_.had_removal_marker(name);
+  }
+  bool loses_to_removal(const std::string& name) const override {
+    return step_.loses_to_removal(name, store_.rows, store_.seen);
+  }
+  void add(Orphan orphan) override { step_.add(std::move(orphan)); }
+  void add_outline(const std::string& name, std::string outline) override {
+    step_.add_outline(name, std::move(outline));
+  }
+  void add_deadline(const std::string& key, std::int64_t deadline, bool had_deadline) override {
+    step_.add_deadline(key, deadline, had_deadline);
+  }
+  void needs_operator(const std::string& name) override { step_.needs_operator(name); }
 
  private:
-  // The TTL of such a key directly follows its only row.
-  bool is_plain(const std::string& key) const {
-    return replicas_.rows.get(Space::kCell, key) &&
-           ap::live_collections(replicas_.rows, key).empty();
-  }
-
-  const ap::LeftOutExpiry& expiry_of(const std::string& key) {
-    if (!expiry_ || expiry_key_ != key) {
-      expiry_key_ = key;
-      return expiry_.emplace(replicas_, key, log_.outline(rule_, key),
-                             log_.outline(rule_, expiry_name(key)));
-    }
-    return *expiry_;
-  }
-
-  // Another excluded member has reported a value that a merge can still create.
-  bool is_live_orphan(const ap::Cell& outline) const {
-    return outline.live() && ap::is_beyond(outline, replicas_.cut) &&
-           !mutants::orphan_delete_dropped;
-  }
-
-  bool loses_to_removal(const std::string& name, const ap::Cell& cell) const {
-    return cell.live() && step_.loses_to_removal(name, replicas_.rows, replicas_.seen);
-  }
-
-  // Reports a row that has expired for the other members although this one has renewed its key.
-  // After the switch, an expiry looks like a delete, so an operator must decide.
-  bool add_renewed(const std::string& name, const ap::Cell& cell, const ap::LeftOutExpiry& expiry) {
-    if (!expiry.is_kept() || !cell.live() || log_.row(name) || mutants::orphan_renewal_dropped) {
-      return false;
-    }
-    if (cell.has_register() && !replicas_.cut.covers(cell.tag.dot)) return false;
-    const std::optional<std::string> outline = log_.outline(rule_, name);
-    const ap::Cell theirs = outline ? ap::decode_cell(*outline) : ap::Cell();
-    const bool expired_before = theirs.version == ap::kOutlineExpired;
-    const bool gone_after = expiry.is_kept_only_here() && expiry.others_had_deadline() &&
-                            theirs.version == 0 && (outline ? theirs.live() : cell.has_register());
-    if ((outline && theirs.tag != cell.tag) || (!expired_before && !gone_after)) return false;
-    if (loses_to_removal(name, cell)) return false;
-    step_.add({.member = {}, .name = name, .value = ap::text_of(cell)});
-    if (gone_after) step_.needs_operator(name);
-    ap::Cell reported = ap::decode_cell(ap::outline_of(cell));
-    reported.version = ap::kOutlineRenewed;
-    step_.add_outline(name, ap::encode_cell(reported));
-    return true;
-  }
-
-  void add_cell(const std::string& name, const ap::Cell& cell, bool expired) {
-    const std::optional<std::string> outline = log_.outline(rule_, name);
-    ap::Beyond beyond = ap::beyond(cell, outline, replicas_.cut);
-    if (beyond.outline.empty()) return;
-    if (expired && beyond.outdone) beyond.orphans.erase(beyond.orphans.begin());
-    const bool is_there = log_.row(name).has_value();
-    const bool deleted_since =
-        !is_there && beyond.was_there.value_or(log_.may_have_had(rule_, name));
-    const bool may_exist = is_there || (outline && is_live_orphan(ap::decode_cell(*outline)));
-    // The other members had this row too, but the switch may have omitted it as defeated.
-    if (beyond.orphans.empty() && !is_there && cell.live() && step_.had_removal_marker(name)) {
-      beyond.orphans.push_back({.member = {}, .value = ap::text_of(cell)});
-    }
-    for (Orphan& orphan : beyond.orphans) {
-      if (!orphan.value && !orphan.is_increment() && !may_exist) continue;  // a delete of nothing
-      orphan.name = name;
-      step_.add(std::move(orphan));
-    }
-    if (beyond.outdone || deleted_since || loses_to_removal(name, cell)) step_.needs_operator(name);
-    step_.add_outline(name, std::move(beyond.outline));
-  }
-
-  void add_expiry(const std::string& key) {
-    const ap::LeftOutExpiry& expiry = expiry_of(key);
-    if (!expiry.is_news() || expiry.is_hidden() || mutants::orphan_ttl_dropped) return;
-    const std::string name = expiry_name(key);
-    if (!expiry.outline().empty()) step_.add_outline(name, expiry.outline());
-    const bool overrides = expiry.has_orphaned_deadline() && !mutants::orphan_persist_dropped;
-    if (expiry.deadline() == step_.logged_deadline(key) && !overrides) return;
-    // A client has given the key its present TTL, and the excluded member has not touched the TTL.
-    if (log_.changed_since_switch(rule_, key) && expiry.outline().empty()) return;
-    step_.add_deadline(key, expiry.deadline(), expiry.others_had_deadline());
-  }
-
   const cp::Keyspaces& log_;
   const KeyspaceRule& rule_;
-  const ap::LeftOutExpiry::Replicas replicas_;
+  const OrphanReport::Store& store_;
   OrphanStep& step_;
-  std::string expiry_key_, restarted_key_;
-  std::optional<ap::LeftOutExpiry> expiry_;  // of expiry_key_
 };
+
+}  // namespace
 
 VersionVector cutover_vector(const KeyspaceRule& rule) {
   if (rule.proof.copies.empty() || rule.proof.copies.front().vector.empty()) return {};
@@ -234,7 +147,8 @@ KeyspaceStep OrphanReport::next(const cp::Keyspaces& log, const KeyspaceRule& ru
     step.last = keys_.fill({log, rule, store.table, rows, merge, has_moved}, out);
     return step;
   }
-  Batch batch(log, rule, {rows, seen, cut, now_ms_}, out);
+  RowLog row_log(log, rule, store, out);
+  const auto add_row = ap::legacy::row_reporter({rows, seen, cut, now_ms_}, row_log);
   const auto is_evicted = [&](ByteView name, ByteView bytes) {
     return has_moved(key_of_row(name)) &&
            (ap::is_tombstone(bytes) || !ap::is_beyond(ap::decode_cell(bytes), cut));
@@ -246,12 +160,12 @@ KeyspaceStep OrphanReport::next(const cp::Keyspaces& log, const KeyspaceRule& ru
     } else if (is_evicted(name, bytes)) {
       return true;
     } else if (second_pass_) {
-      batch.add_expiry_row(std::string(name), ap::decode_cell(bytes));
+      add_row(std::string(name), ap::decode_cell(bytes));
     } else if (!is_expiry(name)) {
       ap::Cell cell = ap::decode_cell(bytes);
       cell.counter.drop(
           [&](const CounterSlot& slot) { return is_misrouted(slot.actor, slot.value()); });
-      if (!cell.empty()) batch.add_row(std::string(name), cell);
+      if (!cell.empty()) add_row(std::string(name), cell);
     }
     return step.last;
   };

@@ -51,8 +51,6 @@ class OrphanReport {
   KeyspaceStep empty(const cp::Keyspaces& log, const KeyspaceRule& rule) const;
 
  private:
-  class Batch;
-
   MemberId self_;
   std::int64_t now_ms_;
   ClusterVersion version_;

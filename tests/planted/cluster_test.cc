@@ -230,11 +230,11 @@ TEST_CASE("cluster mutants: a stopping member waits through a short outage") {
 }
 
 TEST_CASE("cluster mutants: a change to another member's orphan is reported") {
-  check_scenario_catches(node::mutants::orphan_delete_dropped,
+  check_scenario_catches(ap::mutants::orphan_delete_dropped,
                          [] { return excluded_member_changes_orphan(false); });
-  check_scenario_catches(node::mutants::orphan_persist_dropped,
+  check_scenario_catches(ap::mutants::orphan_persist_dropped,
                          [] { return excluded_member_changes_orphan(true); });
-  check_scenario_catches(node::mutants::orphan_renewal_dropped, excluded_member_has_renewed_key);
+  check_scenario_catches(ap::mutants::orphan_renewal_dropped, excluded_member_has_renewed_key);
 }
 
 TEST_CASE("cluster mutants: a removal wins across a switch") {
@@ -357,6 +357,7 @@ TEST_CASE("cluster mutants: garbage collection loses no orphaned delete and no P
     check_scenario_catches(ap::mutants::excluded_member_collects,
                            [=] { return excluded_delete_is_replicated(mode, mode == Mode::kCp); });
   }
+  check_scenario_catches(ap::mutants::exclusion_holds_leaver, leaver_outlasts_exclusion);
   check_scenario_catches(cp::Mutant::kOrphanTtlReturns, merged_orphan_is_persisted);
 }
 

@@ -115,8 +115,10 @@ void ApWatchers::pull_soon(Watcher& watcher) {
   watcher.pull_due = true;
   const Micros pause = finishing_ ? kMillisecond : cluster_.options.watch_pause_max;
   cluster_.world.after(rng_.between(0, pause), [this, &watcher, connection = watcher.connection] {
-    if (connection != watcher.connection) return;
-    cluster_.node(watcher.node).post([this, &watcher, connection](node::Machine& machine) {
+    // A stream ends with its process, and look_after() opens the next one.
+    SimNode& node = cluster_.node(watcher.node);
+    if (connection != watcher.connection || node.life() != watcher.life) return;
+    node.post([this, &watcher, connection](node::Machine& machine) {
       if (connection != watcher.connection) return;
       watcher.pull_due = false;
       pull(watcher, machine);

@@ -334,6 +334,39 @@ inline std::string excluded_delete_is_replicated(Mode mode, bool stalls) {
   return world.has_key(leader, key) ? "the delete is lost" : "";
 }
 
+// A member leaves the Raft log during an exclusion, so it never learns of the end. Only the
+// excluded member hears its gossip, and must release it.
+inline std::string leaver_outlasts_exclusion() {
+  using enum KeyspaceRequest::Action;
+  QuietCluster world(Mode::kAp, 4);
+  REQUIRE(world.insist(0, QuietCluster::change(kCreate, "k/", Mode::kAp)));
+  REQUIRE(world.reaches_mode(0, "k/", Mode::kAp));
+  world.cluster.wait(5 * kSecond);
+  const int leader = world.leader(), excluded = (leader + 1) % 4, leaver = (leader + 2) % 4;
+  REQUIRE(leader >= 0);
+  bool is_behind = true, leaves = false;
+  world.cluster.net->drop = [&](int from, int to, const node::PeerMessage& message) {
+    if (std::holds_alternative<cp::Message>(message)) return is_behind && to == excluded;
+    return leaves && from == leaver && to != excluded;
+  };
+  KeyspaceRequest to_cp = QuietCluster::change(kSwitch, "", Mode::kCp);
+  to_cp.rule.without = {world.cluster.node(excluded).id()};
+  REQUIRE(world.insist(leader, to_cp));
+  REQUIRE(world.reaches_mode(leaver, "", Mode::kCp));
+  const MemberChangeRequest removal{.action = MemberChangeRequest::Action::kRemove,
+                                    .member = world.cluster.node(leaver).id()};
+  leaves = true;
+  world.cluster.node(excluded).submit(removal, [](const Reply&) {});
+  REQUIRE(world.cluster.within(QuietCluster::kPatience, [&] {
+    return !world.log(leader)->raft().config().is_member(removal.member);
+  }));
+  world.cluster.wait(3 * kSecond);
+  REQUIRE(world.cluster.node(leaver).running());
+  is_behind = false;
+  const auto has_left = [&] { return !world.cluster.node(leaver).running(); };
+  return world.cluster.within(QuietCluster::kPatience, has_left) ? "" : "the member never leaves";
+}
+
 // A client removes the TTL of a merged orphan. Each member restarts after a compaction.
 inline std::string merged_orphan_is_persisted() {
   using enum KeyspaceRequest::Action;

@@ -99,6 +99,10 @@ TEST_CASE("keyspaces: an excluded member reports a delete that every replica has
   CHECK(excluded_delete_is_replicated(Mode::kAp, false) == "");
 }
 
+TEST_CASE("keyspaces: a formerly excluded member releases a member that leaves") {
+  CHECK(leaver_outlasts_exclusion() == "");
+}
+
 TEST_CASE("keyspaces: the TTL of a merged orphan is set only once") {
   CHECK(merged_orphan_is_persisted() == "");
 }

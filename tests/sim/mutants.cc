@@ -87,7 +87,7 @@ const Switch kSwitches[] = {
     CAPSTAN_SWITCH(node::mutants, corruption_loss_unnoticed),
     CAPSTAN_SWITCH(node::mutants, unfilled_part_reported),
     CAPSTAN_SWITCH(node::mutants, provisional_part_reported),
-    CAPSTAN_SWITCH(node::mutants, orphan_ttl_dropped),
+    CAPSTAN_SWITCH(ap::mutants, orphan_ttl_dropped),
     CAPSTAN_SWITCH(node::mutants, misrouted_hidden),
     CAPSTAN_SWITCH(node::mutants, late_writes_deleted),
     CAPSTAN_SWITCH(ap::mutants, stop_keeps_repairs),

@@ -1,4 +1,4 @@
-// Directed histories of engines that convert their rows into keys (ap/replica/conversion.h). Each
+// Directed histories of engines that convert their rows into keys (ap/legacy/legacy.h). Each
 // returns what went wrong, or nothing.
 #pragma once
 

@@ -1,13 +1,12 @@
-#include "ap/engine/left_out_expiry.h"
+#include "ap/legacy/left_out_expiry.h"
 
 #include <algorithm>
 #include <utility>
 
-#include "ap/replica/expiry_mark.h"
-#include "ap/replica/moment.h"
+#include "ap/legacy/expiry_rows.h"
 #include "datatypes/element.h"
 
-namespace capstan::ap {
+namespace capstan::ap::legacy {
 namespace {
 
 // Stands for the delete that expiry would have written. Real node IDs are odd.
@@ -26,11 +25,7 @@ std::int64_t deadline_among(const std::vector<Moment>& times) {
 
 }  // namespace
 
-bool is_key_expiry(ByteView name) {
-  return is_expiry(name) && !is_element(name.substr(expiry_set().size()));
-}
-
-LeftOutExpiry::LeftOutExpiry(const Replicas& replicas, const std::string& key,
+LeftOutExpiry::LeftOutExpiry(const ExcludedRows& replicas, const std::string& key,
                              const std::optional<std::string>& key_outline,
                              const std::optional<std::string>& expiry_outline) {
   const auto in_cut = [&](const Dot& dot) { return replicas.cut.covers(dot); };
@@ -112,4 +107,4 @@ std::optional<Cell> LeftOutExpiry::after_expiry(Cell cell) const {
   return cell;
 }
 
-}  // namespace capstan::ap
+}  // namespace capstan::ap::legacy

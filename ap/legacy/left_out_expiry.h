@@ -8,25 +8,17 @@
 #include <string>
 #include <vector>
 
+#include "ap/legacy/legacy.h"
 #include "ap/replica/cell.h"
 #include "core/storage/table.h"
 #include "crdt/expiry_register.h"
 #include "datatypes/expiry.h"
 
-namespace capstan::ap {
-
-// Whether `name` is the expiry row of a client's key, and not an internal marker.
-bool is_key_expiry(ByteView name);
+namespace capstan::ap::legacy {
 
 class LeftOutExpiry {
  public:
-  struct Replicas {
-    const Table& rows;          // of the excluded member
-    const VersionVector& seen;  // by the excluded member
-    const VersionVector& cut;   // what the other members had seen
-    std::int64_t now_ms;
-  };
-  LeftOutExpiry(const Replicas& replicas, const std::string& key,
+  LeftOutExpiry(const ExcludedRows& replicas, const std::string& key,
                 const std::optional<std::string>& key_outline,
                 const std::optional<std::string>& expiry_outline);
 
@@ -70,4 +62,4 @@ class LeftOutExpiry {
   bool is_hidden_ = false, marks_reach_others_ = false, is_renewed_ = false;
 };
 
-}  // namespace capstan::ap
+}  // namespace capstan::ap::legacy
