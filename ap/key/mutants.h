@@ -53,6 +53,9 @@ CAPSTAN_KEY_MUTANT(other_grant_counts_as_revived);
 CAPSTAN_KEY_MUTANT(older_slot_ends_hidden_write);
 CAPSTAN_KEY_MUTANT(ttl_without_context_unpublished);
 CAPSTAN_KEY_MUTANT(list_counter_restarts);
+CAPSTAN_KEY_MUTANT(enclosed_write_expires);
+CAPSTAN_KEY_MUTANT(enclosing_slot_removed);
+CAPSTAN_KEY_MUTANT(restored_write_unheld);
 
 #undef CAPSTAN_KEY_MUTANT
 

@@ -44,6 +44,16 @@ KeySlot converted_slot(const CounterSlot& from, const CounterSlot* hidden, bool 
   return slot;
 }
 
+// The increments up to `hidden` must not count. Those after the retained spans stay expired and are
+// not removed, because a renewal on another replica can hold them.
+void hide_increments(KeySlot& slot, Sequence hidden, const DotSpans& retained) {
+  for (const DotSpan& span : retained) {
+    if (span.actor != slot.actor || span.after >= hidden || span.last < slot.begun) continue;
+    const Sequence end = key_mutants::enclosing_slot_removed ? hidden : span.last;
+    slot.removed = std::max(slot.removed, std::min(end, hidden));
+  }
+}
+
 }  // namespace
 
 std::string key_for_row(ByteView row) {
@@ -62,6 +72,7 @@ class RowKey::Writes {
     Sequence first_visible = kNoPosition;
     Sequence first_shown = kNoPosition;  // a slot is shown as long as its last increment is
     Sequence before_hidden = kNoPosition, last_hidden = {};
+    Sequence last_enclosed = {};  // the last shown write up to `last_hidden`
   };
 
   Positions& add(const Dot& write) {
@@ -78,6 +89,7 @@ class RowKey::Writes {
     of.first_visible = std::min(of.first_visible, first.sequence);
     of.first_shown =
         std::min(of.first_shown, key_mutants::older_slot_ends_hidden_write ? first.sequence : last);
+    if (last <= of.last_hidden) of.last_enclosed = std::max(of.last_enclosed, last);
   }
   void add_hidden(const DotSpan& span) {
     Positions& of = add({span.actor, span.last});
@@ -85,15 +97,24 @@ class RowKey::Writes {
     of.last_hidden = std::max(of.last_hidden, span.last);
   }
 
-  // Takes the hidden writes out of `held`, and adds the visible ones that precede them.
-  DotSpans without_hidden(const DotSpans& held) const {
-    DotSpans hidden, kept = held;
+  // If so, `last_enclosed` is right only after all rows have been added a second time.
+  bool has_enclosed() const {
+    return std::ranges::any_of(
+        all_, [](const auto& at) { return at.second.first_shown <= at.second.last_hidden; });
+  }
+
+  // Takes the hidden writes out of `held`, and adds the visible ones that precede any of them.
+  DotSpans without_hidden(DotSpans held) const {
     for (const auto& [actor, of] : all_) {
       if (!of.last_hidden) continue;
+      DotSpans hidden;
       hidden.add({actor, of.before_hidden, of.last_hidden});
-      kept.add({actor, before(of.first_visible), of.before_hidden});
+      held = held.without(hidden);
+      held.add({actor, before(of.first_visible), of.before_hidden});
+      if (key_mutants::enclosed_write_expires) continue;
+      held.add({actor, before(of.first_shown), of.last_enclosed});
     }
-    return kept.without(hidden);
+    return held;
   }
 
   auto begin() const { return all_.begin(); }
@@ -235,6 +256,10 @@ std::vector<KeyTtl> RowKey::ttls(const Writes& writes, Survey& survey) const {
         ttl.expires.raise(actor, span.last);
       } else if (time.seen) {
         if (time.expired) span.after = covered_by(*time.expired, actor, span.last);
+        // With all that the writer had seen, this replica shows only what a renewal has restored.
+        if (known_ != nullptr && known_->covers(one.dot) && !key_mutants::restored_write_unheld) {
+          span.after = std::min(span.after, before(of.first_visible));
+        }
         span.last = covered_by(*time.seen, actor, span.last);
       } else if (time.content && !is_element(key_)) {
         span = actor == time.content.actor ? span_of(time.content) : DotSpan();
@@ -256,14 +281,18 @@ std::vector<KeyTtl> RowKey::ttls(const Writes& writes, Survey& survey) const {
 RowKey::Survey RowKey::survey() {
   Survey survey;
   Writes writes;
-  bool has_elements = false;
-  each_element([&](ByteView row, ByteView cell) {
-    add_row(row, decode_cell(cell), writes, survey);
-    return has_elements = true;
-  });
-  has_elements_ = has_elements;
-  if (own_) add_row(key_, *own_, writes, survey);
-  if (expiry_) add_row(expiry_name(key_), *expiry_, writes, survey);
+  const auto add_rows = [&] {
+    bool has_elements = false;
+    each_element([&](ByteView row, ByteView cell) {
+      add_row(row, decode_cell(cell), writes, survey);
+      return has_elements = true;
+    });
+    has_elements_ = has_elements;
+    if (own_) add_row(key_, *own_, writes, survey);
+    if (expiry_) add_row(expiry_name(key_), *expiry_, writes, survey);
+  };
+  add_rows();
+  if (expiry_ && writes.has_enclosed()) add_rows();
   std::vector<KeyTtl> open = ttls(writes, survey);
 
   KeyHead::Writers writers;
@@ -327,7 +356,7 @@ KeyCell RowKey::cell_of(ByteView row, const Cell& from, const DotSpans& retained
   for (const CounterSlot& was : from.counter.slots()) {
     const CounterSlot* prefix = hidden.counter.find(was.actor);
     KeySlot& slot = cell.slots.emplace_back(converted_slot(was, prefix, has_sum));
-    if (prefix != nullptr && slot.floor(retained) < prefix->last) slot.removed = prefix->last;
+    if (prefix != nullptr) hide_increments(slot, prefix->last, retained);
   }
   if (row != key_ || !cell.reg.value || !expiry_) return cell;
   for (const Sibling& one : expiry_->siblings.all()) {

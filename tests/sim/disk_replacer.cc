@@ -3,6 +3,8 @@
 #include <algorithm>
 #include <initializer_list>
 
+#include "ap/gossip/members.h"
+
 namespace capstan::sim {
 namespace {
 
@@ -82,7 +84,7 @@ void DiskReplacer::stop_member() {
   stopping_since_ = cluster_.world.now();
   peers_.clear();
   for (const int peer : cluster_.nodes.all_but({node_})) {
-    if (cluster_.faults->members().is_member(peer) && cluster_.net->linked(node_, peer)) {
+    if (has_joined(peer) && cluster_.net->linked(node_, peer)) {
       peers_[peer] = cluster_.net->connection(node_, peer);
     }
   }
@@ -93,6 +95,14 @@ void DiskReplacer::stop_member() {
   life_ = node.life();
   cluster_.world.note(Kind::kFault, static_cast<std::uint64_t>(node_), 0, 0, "stop to replace");
   cluster_.faults->stop_gracefully(node_, [this] { stopped(); });
+}
+
+// docs/lifecycle.md: the copy on a joining peer does not count.
+bool DiskReplacer::has_joined(int peer) const {
+  const SimNode& node = cluster_.node(peer);
+  if (!cluster_.faults->members().is_member(peer) || !node.running()) return false;
+  const ap::Engine* gossip = node.machine()->ap_engine();
+  return gossip == nullptr || gossip->members().standing() != ap::Standing::kJoining;
 }
 
 bool DiskReplacer::is_disturbed(int node) const {

@@ -29,6 +29,7 @@ class DiskReplacer {
   void stop_member();
   void drop_disturbed_peers();
   void stopped();
+  bool has_joined(int peer) const;
   bool is_disturbed(int node) const;
   bool is_member() const;
   bool done() const { return node_ == cluster_.size(); }

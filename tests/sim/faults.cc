@@ -163,9 +163,11 @@ void Faults::node_turned(int node) {
   }
   if (options_.salvage_crash && gossip != nullptr) crash_after_salvage(node, gossip->keeps_back());
   if (machine.log() != nullptr) has_had_log_.insert(node);
+  // The Raft log is founded without the members that are leaving.
+  const bool has_left = gossip != nullptr && gossip->members().standing() >= ap::Standing::kLeaving;
   if (machine.knows_keyspaces()) {
     log_.end(node, Effect::kLoading);
-  } else if (may_learn_late_.contains(node)) {
+  } else if (may_learn_late_.contains(node) || has_left) {
     log_.begin(node, Effect::kLoading);  // it has just learned that the cluster has keyspaces
   }
 }
@@ -210,9 +212,11 @@ void Faults::heal() {
   log_.heal();
   // A disk that needs 500 ms for 512 bytes is a fault too. No copy would finish under load.
   constexpr Micros kSlowDisksEnd = 3 * kSecond;
-  world_.after(kSlowDisksEnd, [this] {
+  std::map<int, std::uint64_t> lives;
+  for (const int number : outlived_copies_) lives[number] = nodes_.at(number).life();
+  world_.after(kSlowDisksEnd, [this, lives] {
     net_.speed_up_links();
-    replace_refused_copies();
+    replace_refused_copies(lives);
     for (auto& node : nodes_) {
       node->speed_up_disk();
       // An AP majority can found a cluster without a member of an older release. The handshake
@@ -402,10 +406,10 @@ void Faults::restore_copy(const Copy& copy) {
 
 // If all disks were lost after a copy was taken, no member may know a directory of that copy. The
 // members then refuse it as another cluster (docs/lifecycle.md), and the operator empties the disk.
-void Faults::replace_refused_copies() {
-  for (const int number : outlived_copies_) {
+void Faults::replace_refused_copies(const std::map<int, std::uint64_t>& lives_at_heal) {
+  for (const auto& [number, life] : lives_at_heal) {
     SimNode& node = nodes_.at(number);
-    if (!node.running() || node.has_had_link() || !members_.is_member(number)) continue;
+    if (!node.running() || node.has_had_link_since(life) || !members_.is_member(number)) continue;
     counters_.add("refused copy replaced");
     node.crash(false);
     node.wipe();

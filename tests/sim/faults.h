@@ -13,7 +13,7 @@
 //    No member can detect a rollback otherwise.
 // 4. An AP backend is corrupted only if another member stays in the cluster to rebuild it.
 // 5. The operator replaces a disk with AP writes only after a graceful stop during which the member
-//    and one connected peer were free of faults. disk_replacer.h evaluates this one.
+//    and one connected peer that has joined were free of faults. disk_replacer.h evaluates it.
 // 6. A copy of a running member reaches only members that are connected to the original. Any other
 //    member cannot tell it from a restart. SimNode::may_meet() evaluates this one.
 #pragma once
@@ -122,7 +122,7 @@ class Faults {
   void strike_backup();
   void take_copy(int node);
   void restore_copy(const Copy& copy);
-  void replace_refused_copies();
+  void replace_refused_copies(const std::map<int, std::uint64_t>& lives_at_heal);
   void stall(int node, Micros until);
   void strike_base();
   void damage_base(int node);

@@ -660,6 +660,12 @@ inline std::string new_cp_keyspace_is_watched(Mode mode, bool key_events) {
   const auto rule = [&] { return machine.rules().of("k/inner/a"); };
   for (int step = 0; step < 100'000 && rule().mode != Mode::kCp; ++step) world.cluster.wait(100);
   REQUIRE((rule().mode == Mode::kCp && rule().within));
+  std::string role;
+  Request status = node::internal_request(StatusRequest());
+  status.epoch = rule().epoch;
+  machine.submit(std::move(status),
+                 [&](const Reply& reply) { role = status_in(reply.body)->role; });
+  if (role != "leader" && role != "follower") return "the status has the role \"" + role + '"';
   const auto stream = machine.watch({.ready = [] {}, .key_events = key_events});
   WatchRequest request;
   request.range.key = "k/inner/a";

@@ -93,7 +93,7 @@ class SimNode final : public Node {
   // AP: what a damaged base had is not all back yet.
   bool refills() const;
   bool binary_is_too_old() const;  // for the active cluster version
-  bool has_had_link() const { return linked_life_ == life(); }  // since its start
+  bool has_had_link_since(std::uint64_t first_life) const { return linked_life_ >= first_life; }
   const SimStores& stores() const { return stores_; }
   SimStores& stores() { return stores_; }
 

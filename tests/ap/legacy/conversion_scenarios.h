@@ -54,6 +54,57 @@ inline std::string older_element_survives_expiry() {
   return expect_everywhere(world, "smembers s", "a b");
 }
 
+// Node 0 adds `a` before and after `b`, and both expire there. Node 2 renews the set and removes
+// the first `a`. They meet without node 1, so the mark of the second `a` stays.
+inline void expire_around_kept_write(RowWorld& world, bool renews_twice) {
+  redis(world, 0, "sadd s a; sadd s b; pexpire s 2000");
+  redis(world, 0, "hincrby h a 1; hincrby h b 2; pexpire h 2000");
+  world.run(50);
+  world.cut({{0, 1}, {2}});
+  redis(world, 2, "expire s 3600; expire h 3600");
+  redis(world, 0, "sadd s a; hincrby h a 10");
+  world.run(50);
+  world.cut({{0}, {1}, {2}});
+  if (renews_twice) redis(world, 1, "expire s 3600; expire h 3600");
+  world.run(3 * kSecondTicks);
+  redis(world, 2, "srem s a; hdel h a");
+  world.cut({{0, 2}, {1}});
+  world.run(2 * kSecondTicks);
+  world.upgrade();
+}
+
+inline std::string kept_write_amid_expired_ones() {
+  RowWorld world;
+  expire_around_kept_write(world, false);
+  return expect_everywhere(world, "smembers s; hgetall h", "b; b 2");
+}
+
+// Node 1 has renewed the key too, and holds the second `a`.
+inline std::string second_renewal_after_conversion() {
+  RowWorld world;
+  expire_around_kept_write(world, true);
+  return expect_everywhere(world, "smembers s; hgetall h", "a b; a 10 b 2");
+}
+
+// The counter expires on nodes 1 and 2, and begins again on node 2. Node 0 has renewed it, and
+// restores the old increments on node 2. A later TTL replaces both, while node 1 keeps its mark.
+inline std::string restored_write_has_later_ttl() {
+  RowWorld world;
+  redis(world, 0, "incrby n 5; pexpire n 1500");
+  world.run(50);
+  world.cut({{0}, {1, 2}});
+  redis(world, 0, "incrby n 2; expire n 3600");
+  world.run(3 * kSecondTicks);
+  world.cut({{0}, {1}, {2}});
+  redis(world, 2, "incrby n 1; expire n 600");
+  world.cut({{0, 2}, {1}});
+  world.run(2 * kSecondTicks);
+  redis(world, 2, "expire n 7200");
+  world.run(50);
+  world.upgrade();
+  return expect_everywhere(world, "get n", "8");
+}
+
 // Node 0 keeps its actor. If it reused the positions of its rows, the pops on node 2 would take
 // new elements.
 inline std::string list_grows_after_conversion() {

@@ -1,4 +1,5 @@
-// The expected results come from a second cluster that gets the same history and keeps its rows.
+// The expected results come from two more clusters that get the same history. One keeps its rows,
+// and the other stores keys from the start.
 #include <doctest/doctest.h>
 
 #include <algorithm>
@@ -6,8 +7,11 @@
 #include <cstddef>
 #include <cstdint>
 #include <cstdlib>
+#include <optional>
+#include <set>
 #include <string>
 #include <string_view>
+#include <utility>
 #include <variant>
 #include <vector>
 
@@ -54,30 +58,38 @@ std::size_t client_rows(const EngineWorld& world, std::size_t node) {
 
 class History {
  public:
-  History(std::uint64_t seed, bool has_ttls) : rng_(seed), has_ttls_(has_ttls) {}
+  History(std::uint64_t seed, bool has_ttls) : rng_(seed), has_ttls_(has_ttls) { keys.upgrade(0); }
 
-  void write(bool may_delete) {
-    const TypedKey& key = typed_keys()[rng_.below(typed_keys().size())];
+  std::string draw_write(const TypedKey& key) {
     std::string command = key.writes[rng_.below(key.writes.size())];
     for (char& letter : command) {
       if (letter == '#') letter = static_cast<char>('1' + rng_.below(3));
     }
+    return command;
+  }
+
+  void send(std::size_t node, const std::string& command) {
+    log += "\n" + std::to_string(node) + ": " + command;
+    in_each([&](EngineWorld& world) { redis(world, node, command); });
+  }
+
+  void write(bool may_delete) {
+    const TypedKey& key = typed_keys()[rng_.below(typed_keys().size())];
+    std::string command = draw_write(key);
     const std::string ttl = "pexpire " + key.key + (rng_.below(3) == 0 ? " 3600000" : " 1505");
     const std::uint64_t kind = rng_.below(12);
     if (kind == 0 && may_delete) command = "del " + key.key;
     if (kind == 1 && has_ttls_) command = "persist " + key.key;
     if (kind >= 2 && kind < 4 && has_ttls_) command = ttl;
     if (kind >= 4 && kind < 7 && has_ttls_) command += "; " + ttl;
-    const std::size_t node = rng_.below(3);
-    log += "\n" + std::to_string(node) + ": " + command;
-    both([&](EngineWorld& world) { redis(world, node, command); });
+    send(rng_.below(3), command);
   }
 
   void fault() {
     const std::size_t node = rng_.below(3);
     const std::uint64_t kind = rng_.below(5);
     log += "\n" + std::to_string(node) + (kind == 0 ? " heal" : kind == 1 ? " restart" : " cut");
-    both([&](EngineWorld& world) {
+    in_each([&](EngineWorld& world) {
       if (kind == 0) world.heal();
       if (kind == 1) world.crash(node), world.start(node);
       if (kind >= 2) world.cut({{node}, {(node + 1) % 3, (node + 2) % 3}});
@@ -86,7 +98,7 @@ class History {
 
   void run(int ticks) {
     log += "\nrun " + std::to_string(ticks);
-    both([&](EngineWorld& world) { world.run(ticks); });
+    in_each([&](EngineWorld& world) { world.run(ticks); });
   }
 
   void play(int steps, bool may_delete) {
@@ -97,13 +109,51 @@ class History {
     }
   }
 
-  void both(const auto& action) {
-    action(converting);
-    action(rows);
+  // Node 0 fills every key and sets a TTL, which another node renews in a partition. Any node can
+  // write before and after the first deadline. Two nodes then meet, and keep their marks for the
+  // third.
+  void contend() {
+    std::set<std::pair<std::size_t, std::string>> shared;
+    std::optional<std::size_t> renewer;
+    const auto write_some = [&](std::size_t node, std::uint64_t most) {
+      for (const TypedKey& key : typed_keys()) {
+        for (std::uint64_t left = rng_.below(most + 1); left > 0; --left) {
+          send(node, draw_write(key));
+          if (!renewer) shared.emplace(node, key.key);
+          if (renewer.value_or(node) != node && shared.contains({node, key.key}))
+            uncertain.insert(key.key);
+        }
+      }
+    };
+    const auto set_ttls = [&](std::size_t node, const std::string& ms) {
+      for (const TypedKey& key : typed_keys()) send(node, "pexpire " + key.key + " " + ms);
+    };
+    for (const std::size_t node : {0U, 1U}) write_some(node, node == 0 ? 8 : 1);
+    set_ttls(0, "1505");
+    run(20);
+    in_each([](EngineWorld& world) { world.cut({{0}, {1}, {2}}); });
+    renewer = 1 + rng_.below(2);
+    const std::size_t away = rng_.below(2) == 0 ? 3 - *renewer : rng_.below(3);
+    set_ttls(*renewer, "3600000");
+    for (int window = 0; window < 2; ++window) {
+      for (std::size_t node = 0; node < 3; ++node) write_some(node, 4 * rng_.below(2));
+      if (window == 1 && rng_.below(2) == 0) set_ttls(0, "505");
+      run(2 * kSecondTicks);
+    }
+    in_each([&](EngineWorld& world) { world.cut({{away}, {(away + 1) % 3, (away + 2) % 3}}); });
+    run(2 * kSecondTicks);
   }
 
-  RowWorld converting, rows;
+  void in_each(const auto& action) {
+    action(converting);
+    action(rows);
+    action(keys);
+  }
+
+  RowWorld converting, rows, keys;
   std::string log;
+  // The renewal may or may not keep the later increments of a node whose earlier ones it has seen.
+  std::set<std::string> uncertain;
 
  private:
   Rng rng_;
@@ -113,6 +163,40 @@ class History {
 std::uint64_t histories() {
   const char* count = std::getenv("CAPSTAN_CONVERSION_SEEDS");
   return count == nullptr ? 25 : std::stoull(count);
+}
+
+void convert_in_isolation(History& history) {
+  history.in_each([](EngineWorld& world) { world.cut({{0}, {1}, {2}}); });
+  history.run(3);
+  history.converting.upgrade(0);
+  for (int tick = 0; tick < 3; ++tick) {
+    history.run(1);
+    for (std::size_t node = 0; node < 3; ++node) {
+      CAPTURE(node);
+      for (const TypedKey& key : typed_keys()) {
+        CHECK(redis(history.converting, node, key.read) == redis(history.rows, node, key.read));
+        // Rows leave a counter without a TTL if a concurrent SET of the key has expired.
+        const std::string pttl = "pttl " + key.key, was = redis(history.rows, node, pttl);
+        const std::string is = redis(history.converting, node, pttl);
+        CHECK((is == was || (was == "-1" && is == redis(history.keys, node, pttl))));
+      }
+    }
+  }
+}
+
+// The short TTLs pass first, because the three clusters heal at different speeds.
+void check_common_results(History& history) {
+  history.run(2 * kSecondTicks);
+  history.in_each([](EngineWorld& world) { world.heal(); });
+  history.run(5 * kSecondTicks);
+  for (const TypedKey& key : typed_keys()) {
+    const std::string expected = redis(history.rows, 0, key.read);
+    if (history.uncertain.contains(key.key) || expected != redis(history.keys, 0, key.read)) {
+      continue;
+    }
+    CAPTURE(key.key);
+    CHECK(redis(history.converting, 0, key.read) == expected);
+  }
 }
 
 void check_converted(EngineWorld& world) {
@@ -151,7 +235,8 @@ TEST_CASE("conversion: directed histories end as the rules of expiry say") {
         deferred_delete_is_converted, edit_meets_renewal_after_conversion,
         second_grant_is_converted, replicas_convert_differently, sync_meets_conversion,
         new_disk_meets_publication, older_element_survives_expiry, grant_meets_converted_revocation,
-        list_grows_after_conversion, ttl_of_version_1_is_converted}) {
+        list_grows_after_conversion, ttl_of_version_1_is_converted, kept_write_amid_expired_ones,
+        second_renewal_after_conversion, restored_write_has_later_ttl}) {
     CHECK(scenario() == "");
   }
 }
@@ -160,18 +245,20 @@ TEST_CASE("conversion: no read of an isolated replica changes, and the replicas 
   for (std::uint64_t seed = 1; seed <= histories(); ++seed) {
     History history(seed, true);
     history.play(80, true);
-    history.both([](EngineWorld& world) { world.cut({{0}, {1}, {2}}); });
-    history.run(3);
-    history.converting.upgrade(0);
     INFO("seed ", seed, history.log);
-    for (int tick = 0; tick < 3; ++tick) {
-      history.run(1);
-      for (std::size_t node = 0; node < 3; ++node) {
-        CAPTURE(node);
-        REQUIRE(contents(history.converting, node) == contents(history.rows, node));
-      }
-    }
+    convert_in_isolation(history);
     history.play(static_cast<int>(seed % 3 * 15), true);
+    check_converted(history.converting);
+  }
+}
+
+TEST_CASE("conversion: no read changes in a key that has both expired and renewed writes") {
+  for (std::uint64_t seed = 1; seed <= 2 * histories(); ++seed) {
+    History history(seed, true);
+    history.contend();
+    INFO("seed ", seed, history.log);
+    convert_in_isolation(history);
+    check_common_results(history);
     check_converted(history.converting);
   }
 }
@@ -180,10 +267,10 @@ TEST_CASE("conversion: writes without a TTL have the same result as on rows") {
   for (std::uint64_t seed = 1; seed <= histories(); ++seed) {
     History history(seed, false);
     history.play(80, true);
-    history.both([](EngineWorld& world) { world.cut({{0}, {1}, {2}}); });
+    history.in_each([](EngineWorld& world) { world.cut({{0}, {1}, {2}}); });
     history.run(3);
     history.converting.upgrade(0);
-    history.both([](EngineWorld& world) { world.heal(); });
+    history.in_each([](EngineWorld& world) { world.heal(); });
     history.run(5 * kSecondTicks);
     INFO("seed ", seed, history.log);
     REQUIRE(contents(history.converting, 0) == contents(history.rows, 0));
