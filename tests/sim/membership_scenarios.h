@@ -240,9 +240,7 @@ inline std::string unadded_node_meets_joiner() {
 
 // Two members are corrupted, and the third is permanently lost.
 inline std::string corrupted_members_lose_peer() {
-  Options options;
-  options.auth = true;  // the nodes keep a copy of their users, as real nodes do
-  QuietCluster world(Mode::kAp, 3, options);
+  QuietCluster world(Mode::kAp);
   for (const int node : {0, 1, 2}) world.cluster.node(node).crash(false);
   for (const int node : {0, 1}) {
     REQUIRE(world.cluster.node(node).damage_base(1));

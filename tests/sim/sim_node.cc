@@ -250,8 +250,9 @@ void SimNode::start() {
     if (member.foreign == is_foreign()) config.order.push_back(member.id);
   }
   set_up_versions(config, identity);
-  // The schedules that change users (guarded_keys.cc, ap_users.cc).
-  if (!options_.auth && (options_.mode != Mode::kAp || world_.seed() % 4 != 2)) config.access = {};
+  // A CP node needs its copy of the users only where they change (guarded_keys.cc). A corrupted AP
+  // node needs it to accept the removal of a lost member.
+  if (!options_.auth && options_.mode != Mode::kAp) config.access = {};
   config.engine.interpret_script = net::script::interpret;
   if (options_.cold_rows) {  // a request takes many slices, which a server runs without a pause
     config.engine.wants_turn = [this](Micros delay) { wake_after(std::max<Micros>(delay, 100)); };
