@@ -85,8 +85,12 @@ void Rebuild::tick() {
   if (!has_salvage_ || state_.filling || (awaits_moved_ && !moved_)) return;
   if (!stability_.synced_with_all() && !mutants::back_early) return;
   for (const auto& [id, peer] : peers_.all()) {
-    const Claim* settled = stability_.settled(id);  // null during a membership change
-    const bool salvages = (settled != nullptr ? *settled : peer.claim).keeps_back;
+    // No claim is settled during a membership change. A heartbeat can precede its writes.
+    const Claim* settled = stability_.settled(id);
+    const bool is_behind = causal_.vector().of(peer.actor) < peer.claim.vector.of(peer.actor) &&
+                           !mutants::restored_writes_not_awaited;
+    const bool salvages =
+        settled != nullptr ? settled->keeps_back : peer.claim.keeps_back || is_behind;
     if (salvages && peer.actor < causal_.actor() && !mutants::concurrent_restores) return;
   }
   std::vector<std::pair<std::string, std::string>> rows;

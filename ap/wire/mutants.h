@@ -38,6 +38,7 @@ CAPSTAN_AP_MUTANT(peer_register_dropped);  // a rebuild drops a write that its o
 CAPSTAN_AP_MUTANT(restored_slot_renamed);  // a restored increment does not merge with its original
 CAPSTAN_AP_MUTANT(restored_reset_unsent);  // a full sync omits the reset of a restored increment
 CAPSTAN_AP_MUTANT(concurrent_restores);    // two replicas restore the same register
+CAPSTAN_AP_MUTANT(restored_writes_not_awaited);  // the same, during a membership change
 CAPSTAN_AP_MUTANT(correction_revives);     // a timestamp correction undoes a background removal
 CAPSTAN_AP_MUTANT(salvage_by_timestamp);   // an uncorrected timestamp in the WAL hides later writes
 CAPSTAN_AP_MUTANT(script_effect_dropped);  // the real run omits the last write of a script

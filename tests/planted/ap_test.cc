@@ -129,6 +129,7 @@ TEST_CASE("mutants: every broken rule of the replica is caught") {
       {&mutants::restored_reset_unsent, old_copy_follows_delete},
       {&mutants::restored_reset_unsent, restart_precedes_old_copies},
       {&mutants::salvage_without_ttl, expiry_follows_restored_register},
+      {&mutants::restored_writes_not_awaited, replicas_restore_during_member_change},
       {&mutants::concurrent_restores, replicas_restore_one_register},
       {&mutants::voter_released, member_leaves_before_log_opens},
       {&mutants::any_still, short_heartbeat_follows_lost_one},

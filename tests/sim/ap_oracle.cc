@@ -2,6 +2,8 @@
 
 #include <cstdio>
 
+#include "ap/replica/log_record.h"
+#include "ap/wire/packed.h"
 #include "core/util/hash.h"
 #include "core/util/limits.h"
 #include "node/admin/heal_report.h"
@@ -165,6 +167,26 @@ bool ApOracle::had_seen(std::size_t later, const Asked& later_asked, const Asked
   return !before.whole && !before.value;
 }
 
+void ApOracle::synced(const Record& record) {
+  static const std::string kLocal = ap::head_of(ap::RecordKind::kLocal);
+  if (record.body && record.head == kLocal) local_batches_.push_back(record.body);
+}
+
+// A write to rows that follows a merge within one turn shows what it had seen only in its batch.
+bool ApOracle::logged_as_seen(const std::vector<std::unique_ptr<Asked>>& all,
+                              const Asked& earlier) const {
+  const Dot write{earlier.reply.write_id.actor, earlier.reply.write_id.sequence};
+  return std::ranges::any_of(local_batches_, [&](const SharedBytes& bytes) {
+    const ap::Delta batch = ap::unpack_delta(bytes).value();
+    const auto replaces = [&](const std::unique_ptr<Asked>& later) {
+      const Dot& own = later->applied_as;
+      return later->op.key == earlier.op.key && own.actor == batch.origin &&
+             batch.first <= own.sequence && own.sequence <= batch.last;
+    };
+    return batch.deps.covers(write) && std::ranges::any_of(all, replaces);
+  });
+}
+
 std::string ApOracle::readable(const std::string& id) const {
   for (const auto& node : nodes_) {
     if (!node->running()) continue;
@@ -215,6 +237,7 @@ void ApOracle::settle(const std::vector<std::unique_ptr<Asked>>& all,
       for (std::size_t y = 0; y < all.size() && !seen; ++y) {
         seen = y != x && had_seen(y, *all[y], asked);
       }
+      seen = seen || logged_as_seen(all, asked);
       if (!seen) world_.fail("accounting", about(asked) + " was superseded by nobody who saw it");
     } else if (lost.contains(asked.op.write_id)) {
       counters_.add("writes lost, body kept");

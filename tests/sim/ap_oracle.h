@@ -51,6 +51,7 @@ class ApOracle {
 
   void started(int node) { last_[static_cast<std::size_t>(node)].reset(); }
   void turned(int node);
+  void synced(const Record& record);
   // In the turn of the node, before the operation is submitted.
   void witness(std::size_t operation, const Asked& asked, node::Machine& machine);
 
@@ -83,6 +84,7 @@ class ApOracle {
   // Ids name members; a node that has not heard a disk's member yet writes the disk's number.
   std::string readable(const std::string& id) const;
   bool had_seen(std::size_t later, const Asked& later_asked, const Asked& earlier) const;
+  bool logged_as_seen(const std::vector<std::unique_ptr<Asked>>& all, const Asked& earlier) const;
 
   World& world_;
   Counters& counters_;
@@ -97,6 +99,7 @@ class ApOracle {
   std::map<std::size_t, Before> before_;                // by operation
   // The vector at the end of the last turn in which an actor had made so many writes.
   std::map<Actor, std::map<Sequence, VersionVector>> vector_after_;
+  std::vector<SharedBytes> local_batches_;  // of all nodes, from their WALs
 };
 
 }  // namespace capstan::sim

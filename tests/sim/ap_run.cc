@@ -164,6 +164,7 @@ class ApRun {
       oracle_.started(node);
       keyspace_users_.node_started(node);
     };
+    hooks.synced = [this](int /*node*/, const Record& record) { oracle_.synced(record); };
     hooks.turned = [this](int node) {
       oracle_.turned(node);
       if (const auto* machine = cluster_.node(node).machine()) {

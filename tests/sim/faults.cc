@@ -158,7 +158,7 @@ void Faults::node_turned(int node) {
   const ap::Engine* gossip = machine.ap_engine();
   if (log_.is_open(node, Effect::kFilling) && machine.ready() &&
       (gossip == nullptr || gossip->members().known_to_all()) &&
-      nodes_.at(node).disk()->in_flight() == 0) {
+      nodes_.at(node).disk()->in_flight() == 0 && nodes_.at(node).has_stored_lifecycle()) {
     log_.end(node, Effect::kFilling);
   }
   if (options_.salvage_crash && gossip != nullptr) crash_after_salvage(node, gossip->keeps_back());

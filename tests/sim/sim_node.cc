@@ -243,6 +243,12 @@ void SimNode::start() {
   node::MachineConfig config = node::machine_config(files_, plan_, identity);
   config.new_address = new_address;
   config.lifecycle.addresses.own.push_back(address());
+  has_stored_lifecycle_ = true;
+  config.lifecycle.save = [this, save = std::move(config.lifecycle.save)](ByteView record) {
+    Status stored = save(record);
+    has_stored_lifecycle_ = stored.has_value();
+    return stored;
+  };
   config.consistency = options_.consistency;
   tune_engine(config.engine);
   config.order.clear();

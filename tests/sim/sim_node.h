@@ -93,6 +93,8 @@ class SimNode final : public Node {
   // AP: what a damaged base had is not all back yet.
   bool refills() const;
   bool binary_is_too_old() const;  // for the active cluster version
+  // False after a failed write of the lifecycle record, until the node has repeated it.
+  bool has_stored_lifecycle() const { return has_stored_lifecycle_; }
   bool has_had_link_since(std::uint64_t first_life) const { return linked_life_ >= first_life; }
   const SimStores& stores() const { return stores_; }
   SimStores& stores() { return stores_; }
@@ -229,6 +231,7 @@ class SimNode final : public Node {
   std::map<int, Micros> clock_measured_at_;  // of the connected peers
   std::set<int> dialled_;                    // the peers with a connection
   std::uint64_t linked_life_ = 0;
+  bool has_stored_lifecycle_ = true;
   std::map<int, PeerGreeting> links_;        // those of them that passed the handshake
   bool in_turn_ = false, dying_ = false, stopping_ = false;
   std::shared_ptr<int> open_writes_ = std::make_shared<int>();  // each of their answers has a copy

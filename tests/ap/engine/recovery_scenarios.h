@@ -378,8 +378,8 @@ inline std::string restored_element_is_removed(const std::string& removal) {
   return redis(world, 1, "rw.has s x") == "0" ? "" : "the original addition returns";
 }
 
-// Two replicas have salvaged the same register.
-inline std::string replicas_restore_one_register() {
+// Two replicas have salvaged the same register. `meanwhile` runs once they have started.
+inline std::string restore_one_register(const std::function<void(EngineWorld&)>& meanwhile) {
   EngineWorld world(3);
   world.run(kSecondTicks);
   world.cut({{0, 1}, {2}});
@@ -393,11 +393,33 @@ inline std::string replicas_restore_one_register() {
   }
   world.heal();
   for (const std::size_t node : {0U, 1U}) world.start(node);
+  meanwhile(world);
   world.run(5 * kSecondTicks);
   const std::string values = redis(world, 2, "get a; get b; persist a; persist b");
   if (values != "0; 1; 1; 1") return "restored: " + values;
   const Reply log = world.get(0, ConflictsRequest{});
   return std::get<ConflictsResult>(log.body).conflicts.empty() ? "" : "it conflicts with itself";
+}
+
+inline std::string replicas_restore_one_register() {
+  return restore_one_register([](EngineWorld& /*world*/) {});
+}
+
+// A member changes its address with every tick, so no heartbeat is settled.
+inline std::string replicas_restore_during_member_change() {
+  for (int delay = 0; delay < 40; delay += 2) {
+    std::string wrong = restore_one_register([&](EngineWorld& world) {
+      world.run(delay);
+      for (int tick = 0; tick < 50; ++tick) {
+        world.submit(2, MemberChangeRequest{.action = MemberChangeRequest::Action::kUpdate,
+                                            .member = EngineWorld::id(2),
+                                            .peer = "moved:" + std::to_string(3000 + tick)});
+        world.run(1);
+      }
+    });
+    if (!wrong.empty()) return wrong;
+  }
+  return "";
 }
 
 // Node 0 restores two registers. Only node 1 has salvaged their later expiry times.

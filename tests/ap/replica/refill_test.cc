@@ -449,6 +449,7 @@ TEST_CASE("refill: the removal marker of a restored element is garbage-collected
 
 TEST_CASE("refill: one of two replicas restores a register that both have salvaged") {
   CHECK(replicas_restore_one_register() == "");
+  CHECK(replicas_restore_during_member_change() == "");
   CHECK(expiry_follows_restored_register() == "");
   CHECK(register_is_restored_again() == "");
 }
