@@ -5,6 +5,7 @@
 #include <map>
 #include <tuple>
 
+#include "ap/legacy/seal_rules.h"
 #include "core/util/random.h"
 #include "crdt/cell.h"
 #include "crdt/deny_wins_register.h"
@@ -249,18 +250,18 @@ TEST_CASE("expiry register: seals remove exactly the increments that they saw, i
       }
     }
     ReplicatedCell cell = (sides[0] + sides[1] + sides[2]).cell;
-    const CellPart part = sealed_part(seals, cell, true);
+    const CellPart part = ap::legacy::sealed_part(seals, cell, true);
     REQUIRE(part.counter.value() == expired);
-    REQUIRE((sealed_part({seals.rbegin(), seals.rend()}, cell, true) == part));
+    REQUIRE((ap::legacy::sealed_part({seals.rbegin(), seals.rend()}, cell, true) == part));
 
     std::vector<Moment> outlasted = seals;
     outlasted.push_back({.ms = 99, .content = {}, .seen = ExpiryContext()});
-    REQUIRE((sealed_part(outlasted, cell, true) == part));
+    REQUIRE((ap::legacy::sealed_part(outlasted, cell, true) == part));
     outlasted.back().seen = ExpiryContext((sides[0] + sides[1] + sides[2]).seen);
-    REQUIRE(sealed_part(outlasted, cell, true).empty());
+    REQUIRE(ap::legacy::sealed_part(outlasted, cell, true).empty());
 
     cell.counter.remove(part.counter);
-    REQUIRE(sealed_part(seals, cell, true).empty());
+    REQUIRE(ap::legacy::sealed_part(seals, cell, true).empty());
   }
 }
 

@@ -98,6 +98,7 @@ inline std::vector<Message> all_kinds() {
             kB,
             true,
             true,
+            false,
             77,
             78,
             true,

@@ -75,6 +75,15 @@ TEST_CASE("ap codec: a cell of a slice costs its key and value and at most twelv
   CHECK(pack_slice(slice).size() <= payload + 1000 * 12 + 64);
 }
 
+TEST_CASE("ap codec: a heartbeat tells an exclusion from salvaged writes") {
+  for (const bool excludes : {false, true}) {
+    Beat beat;
+    beat.actor = kB;
+    (excludes ? beat.excludes_you : beat.keeps_back) = true;
+    CHECK(std::get<Beat>(net::decode_ap(net::encode({{1}, beat}))->body) == beat);
+  }
+}
+
 TEST_CASE("ap codec: what no member would send is malformed") {
   const auto refused = [](Body body) {
     const Result<Message> back = net::decode_ap(net::encode({{1}, std::move(body)}));
