@@ -155,6 +155,14 @@ void KeyOracle::merged(const ap::StoredKey& key, const KeyArrival& arrival, cons
   if (history == nullptr) return;
   // An expiry of an earlier merge of the same batch is only in the head.
   VersionVector ours = arrival.we_saw;
+  for (const auto& [first, last] : history->brings) {
+    if (arrival.we_saw.covers(first)) ours.raise(first.actor, last);
+  }
+  for (const KeyHead::Writer& one : arrival.state.head.writers()) {
+    const Dot sent{one.actor, arrival.they_saw.of(one.actor)};
+    const bool is_next = next(arrival.we_saw.of(one.actor)) == sent.sequence;
+    if (is_next && one.last > sent.sequence) history->brings[sent] = one.last;
+  }
   const VersionVector theirs = joined(arrival.they_saw, arrival.state.head.seen());
   for (const KeyHead::Writer& one : key.head().writers()) {
     if (!theirs.covers({one.actor, one.last})) ours.raise(one.actor, one.last);

@@ -53,6 +53,8 @@ class KeyOracle final : public ap::KeyObserver {
     std::map<std::size_t, Effect> effects;  // by event
     std::set<Dot> commands;
     std::map<Actor, std::size_t> slots;  // the oracle has few actors, so several share one
+    // The expiries of one batch travel with the same head. The first one brings the last.
+    std::map<Dot, Sequence> brings;
     std::optional<Stamp> first_stamp;
     bool is_abandoned = false;
     std::string text;
