@@ -38,8 +38,8 @@ Executed Requests::run(const RequestBody& body) {
       [&](const LeaseGrantRequest& m) {
         // Only a lease that exists refuses the grant.
         if (rules_->rows() != nullptr && m.id != 0 && !leases.holds(m.id)) {
-rules_->rows()->before_grant(m.id, budget_);
-}
+          rules_->rows()->before_grant(m.id, budget_);
+        }
         no = leases.grant(m, out.emplace<LeaseGrantResult>());
       },
       [&](const LeaseRevokeRequest& m) {

@@ -165,7 +165,9 @@ std::uint64_t histories() {
   return count == nullptr ? 25 : std::stoull(count);
 }
 
-void convert_in_isolation(History& history) {
+// Rows leave a counter without a TTL if a concurrent SET of the key has expired. `counter` names a
+// key to which that can happen.
+void convert_in_isolation(History& history, std::string_view counter = {}) {
   history.in_each([](EngineWorld& world) { world.cut({{0}, {1}, {2}}); });
   history.run(3);
   history.converting.upgrade(0);
@@ -175,10 +177,10 @@ void convert_in_isolation(History& history) {
       CAPTURE(node);
       for (const TypedKey& key : typed_keys()) {
         CHECK(redis(history.converting, node, key.read) == redis(history.rows, node, key.read));
-        // Rows leave a counter without a TTL if a concurrent SET of the key has expired.
         const std::string pttl = "pttl " + key.key, was = redis(history.rows, node, pttl);
         const std::string is = redis(history.converting, node, pttl);
-        CHECK((is == was || (was == "-1" && is == redis(history.keys, node, pttl))));
+        const bool may_gain_ttl = key.key == counter && was == "-1";
+        CHECK((is == was || (may_gain_ttl && is == redis(history.keys, node, pttl))));
       }
     }
   }
@@ -257,7 +259,7 @@ TEST_CASE("conversion: no read changes in a key that has both expired and renewe
     History history(seed, true);
     history.contend();
     INFO("seed ", seed, history.log);
-    convert_in_isolation(history);
+    convert_in_isolation(history, "n");
     check_common_results(history);
     check_converted(history.converting);
   }
