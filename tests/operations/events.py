@@ -12,6 +12,7 @@ import time
 from pathlib import Path
 
 from cluster import Refused, Skip, free_port, wait_until
+from model import UNMODELLED
 
 MIB = 1 << 20
 MARKER = "the damage goes into this value"
@@ -213,6 +214,11 @@ def one_surviving_directory(cluster, model, load):
     *lost, survivor = cluster.nodes
     with load.on(survivor):
         model.write(survivor)
+        # A CP write needs only a majority, which need not include the node that acknowledges it.
+        # Without one of its peers, the survivor commits no entry that it has not stored.
+        lost[0].kill()
+        for key in (f"{x.prefix[:-1]}{UNMODELLED}stored" for x in cluster.placements):
+            wait_until(lambda: survivor.redis("SET", key, 1), "a write without the lost node")
         cluster.kill()
     for node in lost:
         node.wipe()

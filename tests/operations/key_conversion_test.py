@@ -17,9 +17,10 @@ from cluster import (NEWEST_VERSION, ROOT_LOGIN, Cluster, assert_equal, case, ev
 from data_types import DATA_TYPES, command
 from make_fixtures import PendingExpiry, archive_path
 from model import FAR_DEADLINE_MS, UNMODELLED, Model
+from wall_clock import WallClock
 
 PLACEMENTS = PendingExpiry.PLACEMENTS
-# The nodes that run together while they receive bulk data. A seal lasts until n2 reaches a peer.
+# The nodes that run together while they receive bulk data. n2 keeps its seals if it runs alone.
 GROUPS = {"shared": [["n1", "n2"], ["n3"]], "separate": [["n1"], ["n2"], ["n3"]]}
 AP_STORES = 3  # the placements, and the configured keyspace of Model
 MERGING_TYPES = ["counter", "hash", "hash_counter", "set", "zset", "list"]
@@ -71,6 +72,7 @@ def open_fixture(cluster, groups=()):
     """Returns the model and the bulk data. All nodes are stopped, and at cluster version 4."""
     with tarfile.open(archive_path(old_release.V0_4, "pending-expiry")) as archive:
         archive.extractall(cluster.directory)
+        packed_at = archive.getmember("manifest.json").mtime
     manifest = json.loads((cluster.directory / "manifest.json").read_text())
     for node, port in zip(cluster.nodes, manifest["ports"]):
         node.port = port
@@ -79,6 +81,9 @@ def open_fixture(cluster, groups=()):
     model, bulk = Model(), Bulk()
     vars(model).update(manifest["model"])
     n1, n2, n3 = cluster.nodes
+    keeps_seals = ["n2"] in groups
+    if keeps_seals:  # a lone node would apply them after 2 s, unless its clock precedes them
+        WallClock(n2).set_error(int(packed_at - time.time()) - 3600)
     for names in groups:
         nodes = [node for node in cluster.nodes if node.name in names]
         for node in nodes:
@@ -92,11 +97,11 @@ def open_fixture(cluster, groups=()):
             wait_until(lambda: all(x.redis("EXISTS", last) for x in nodes), "replication")
         cluster.stop()
         for node in nodes:
-            node.flags = []
+            node.flags, node.env = [], {}
     rows = PendingExpiry(cluster, model)
     rows.check_marked(n1, "expired", "renewed_alone")
     rows.check_stored(n3, suspended="suspended")
-    if all(len(names) == 1 for names in groups):
+    if keeps_seals or not groups:
         rows.check_stored(n2, sealing="sealed")
     return model, bulk
 
