@@ -50,6 +50,7 @@ CAPSTAN_KEY_MUTANT(publication_unanswered);
 CAPSTAN_KEY_MUTANT(unpublished_key_served);
 CAPSTAN_KEY_MUTANT(replaced_grant_lost);
 CAPSTAN_KEY_MUTANT(other_grant_counts_as_revived);
+CAPSTAN_KEY_MUTANT(shared_name_drops_delete);
 CAPSTAN_KEY_MUTANT(older_slot_ends_hidden_write);
 CAPSTAN_KEY_MUTANT(ttl_without_context_unpublished);
 CAPSTAN_KEY_MUTANT(list_counter_restarts);

@@ -196,13 +196,16 @@ bool Books::misrouted(const Loss& loss) {
 
 void Books::collected(const std::string& key, const LwwTag& tag) {
   if (of_content(key) == WriteFate::kMerged) return merged(tag.dot);
-  if (const std::optional<Dot> evicted = deletes_.add(key, tag)) old_deletes_.insert(*evicted);
+  add_delete(key, tag);
 }
 
 void Books::hidden_collected(const std::string& name, const LwwTag& latest) {
   CAPSTAN_ASSERT(is_expiry(name));
-  const LwwTag tag{std::max(latest.stamp, deletes_.until(name, true)), latest.dot};
-  if (const std::optional<Dot> evicted = deletes_.add(name, tag)) old_deletes_.insert(*evicted);
+  add_delete(name, {std::max(latest.stamp, deletes_.until(name, true)), latest.dot});
+}
+
+void Books::add_delete(const std::string& name, const LwwTag& tag) {
+  deletes_.add(name, tag, [this](const Dot& dropped) { old_deletes_.insert(dropped); });
 }
 
 void Books::for_each_lost(const std::function<void(const Dot&)>& visit) const {

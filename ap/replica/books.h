@@ -181,6 +181,8 @@ class Books {
     DotSet dots_;
   };
 
+  void add_delete(const std::string& name, const LwwTag& tag);
+
   Table& table_;
   ConflictLog log_{table_};
   SavedDots superseded_{"ap.s"}, expired_{"ap.x"}, merged_{"ap.u"};

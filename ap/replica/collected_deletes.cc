@@ -3,6 +3,7 @@
 
 #include <algorithm>
 
+#include "ap/key/mutants.h"
 #include "ap/wire/packed.h"
 #include "core/util/check.h"
 #include "core/util/coding.h"
@@ -71,25 +72,29 @@ void CollectedDeletes::save() {
   table_.put(Space::kMeta, kUnlistedName, encode_unlisted(reported_));
 }
 
-std::optional<Dot> CollectedDeletes::add(const std::string& key, const LwwTag& tag) {
-  own_.insert_or_assign(key, tag);
+void CollectedDeletes::add(const std::string& key, const LwwTag& tag,
+                           const std::function<void(const Dot&)>& dropped) {
+  const Dot earlier = std::exchange(own_[key], tag).dot;
+  if (earlier && earlier != tag.dot && !is_expiry(key) && !key_mutants::shared_name_drops_delete) {
+    dropped(earlier);
+  }
   order_.emplace_back(tag.stamp, key);
   std::string bytes;
   put_actor(bytes, tag.dot.actor);
   put_u64_be(bytes, tag.dot.sequence.value);
   put_u64_be(bytes, tag.stamp.value);
   table_.put(Space::kMeta, collected_key(key), bytes);
-  if (order_.size() <= kCollectedDeletesMax) return std::nullopt;
+  if (order_.size() <= kCollectedDeletesMax) return;
   const auto [stamp, oldest] = std::move(order_.front());
   order_.pop_front();
   const auto at = own_.find(oldest);
-  if (at == own_.end() || at->second.stamp != stamp) return std::nullopt;
+  if (at == own_.end() || at->second.stamp != stamp) return;
   const Dot evicted = at->second.dot;
   reported_.raise_unlisted(stamp);
   own_.erase(at);
   table_.erase(Space::kMeta, collected_key(oldest));
   CAPSTAN_ASSERT(own_.size() <= order_.size());
-  return is_expiry(oldest) ? std::nullopt : std::optional(evicted);
+  if (!is_expiry(oldest)) dropped(evicted);
 }
 
 std::optional<LwwTag> CollectedDeletes::remove(const std::string& key) {

@@ -39,8 +39,9 @@ class CollectedDeletes {
   // Call this before a checkpoint.
   void save();
 
-  // Returns the delete that has left the list to make room, if one has.
-  std::optional<Dot> add(const std::string& key, const LwwTag& tag);
+  // Passes to `dropped` each delete that leaves the list: an earlier one of `key`, and the oldest.
+  void add(const std::string& key, const LwwTag& tag,
+           const std::function<void(const Dot&)>& dropped);
   // The key has a register again. Returns its delete, if this replica has collected one.
   std::optional<LwwTag> remove(const std::string& key);
   void merge(const DeletedKeys& reported);

@@ -132,11 +132,12 @@ bool KeyLedger::replaced(const KeyPages::Replaced& old, const KeyCell& cell,
   const bool enters_collected = !key_mutants::collected_by_sender_unlisted;
   bool is_revived = false;
   if (!reg.tag.dot && cell.reg.tag.dot) {
-    const std::optional<LwwTag> collected = books_.revived(row_at(key_.name(), old.element));
-    if (collected && was_seen(collected->dot)) books_.superseded(collected->dot);
     // The grants of a lease share a row name, but a tombstone deletes only its own grant.
     const bool is_same_cell = !is_lease(key_.name()) || key_mutants::other_grant_counts_as_revived;
-    is_revived = collected && is_same_cell && cell.reg.tag < *collected && cell.reg.is_shown(now_);
+    const std::optional<LwwTag> collected =
+        is_same_cell ? books_.revived(row_at(key_.name(), old.element)) : std::nullopt;
+    if (collected && was_seen(collected->dot)) books_.superseded(collected->dot);
+    is_revived = collected && cell.reg.tag < *collected && cell.reg.is_shown(now_);
   } else if (reg.tag.dot != cell.reg.tag.dot) {
     if (saw != nullptr && !saw->covers(reg.tag.dot)) {
       note_loser(books_, key_, old.element, reg);

@@ -138,6 +138,7 @@ TEST_CASE("mutants: every broken rule of the conversion to keys is caught") {
       {&converted_ttl_holds_nothing, ap::test::marks_meet_renewal_after_conversion},
       {&older_slot_ends_hidden_write, ap::test::older_element_survives_expiry},
       {&other_grant_counts_as_revived, ap::test::grant_meets_converted_revocation},
+      {&shared_name_drops_delete, ap::test::two_revocations_are_converted},
       {&list_counter_restarts, ap::test::list_grows_after_conversion},
       {&ttl_without_context_unpublished, ap::test::ttl_of_version_1_is_converted},
       {&index_keeps_rows, ap::test::unreplicated_rows_are_converted},

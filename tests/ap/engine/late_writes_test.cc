@@ -120,7 +120,7 @@ TEST_CASE("deleted keys: the oldest delete leaves a full list, also after a rest
   const auto add = [&](CollectedDeletes& to, const std::string& key) {
     ++time;
     to.remove(key);
-    to.add(key, {{time}, {{{1}, 1}, {time}}});
+    to.add(key, {{time}, {{{1}, 1}, {time}}}, [](const Dot&) {});
   };
   CollectedDeletes before(table), after(table);
   add(before, "z");

@@ -9,6 +9,7 @@
 
 #include "ap/wire/packed.h"
 #include "crdt/key/key.h"
+#include "tests/ap/engine/ledger_status.h"
 #include "tests/ap/engine/renewal_scenarios.h"
 
 namespace capstan::ap::test {
@@ -219,6 +220,30 @@ inline std::string grant_meets_converted_revocation() {
   StatusResult status;
   world.engine(1).describe(status);
   return status.returned == 0 ? "" : "the node reports a revived value";
+}
+
+// Both sides of a partition revoke their own grant of a lease ID. The ledger must keep the status
+// of both tombstones after their garbage collection.
+inline std::string two_revocations_are_converted() {
+  RowWorld world;
+  world.run(kSecondTicks);
+  world.cut({{0, 1}, {2}});
+  for (const std::size_t node : {0UL, 2UL}) {
+    world.get(node, LeaseGrantRequest{.ttl = 1000, .id = 7});
+    world.get(node, LeaseRevokeRequest{7});
+  }
+  world.run(kSecondTicks);
+  world.upgrade(kSecondTicks);
+  world.heal();
+  world.run(8 * kSecondTicks);
+  const VersionVector written = world.engine(1).durable_vector();
+  for (const auto& [actor, last] : written.entries()) {
+    for (Sequence at{1}; at <= last; at = next(at)) {
+      if (status_in_ledgers(world, {actor, at}) == WriteFate::kNowhere)
+        return "a write has no status";
+    }
+  }
+  return "";
 }
 
 // Node 2 has the total of a field at the edge of a delete, and the others have only a later one.
