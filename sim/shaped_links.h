@@ -42,6 +42,11 @@ class ShapedLinks {
   // The connection has ended, and all that it carries is lost. The next message opens a new one.
   void close(int a, int b);
   void send(int from, int to, const node::PeerMessage& message);
+  // The frames that one direction sends from now on wait for a retransmission.
+  void stall(int from, int to, Micros duration) {
+    Micros& arrival = ways_.at({from, to}).last_arrival;
+    arrival = std::max(arrival, time_.now() + duration);
+  }
 
   // See PeerStreams. These accept a pair without a shape.
   StreamState stream(int from, int to, StreamId id) const;

@@ -29,8 +29,7 @@ void DeltaBuffer::drop_if(const std::function<bool(MemberId, const Actor&)>& unw
   std::erase_if(waiting_, [](const auto& at) { return at.second.empty(); });
 }
 
-std::vector<MemberId> DeltaBuffer::overdue_senders(
-    const std::function<bool(const VersionVector&)>& is_expected) const {
+std::vector<MemberId> DeltaBuffer::overdue_senders(const IsExpected& is_expected) const {
   constexpr std::uint64_t kWaitTicksMax = 3;
   std::vector<MemberId> senders;
   for (const auto& [origin, queue] : waiting_) {
@@ -38,7 +37,7 @@ std::vector<MemberId> DeltaBuffer::overdue_senders(
     if (ticks_ - first.tick <= kWaitTicksMax) continue;
     VersionVector needed = first.delta.deps;
     needed.raise(origin, {first.delta.first.value - 1});
-    if (!is_expected(needed)) senders.push_back(first.from);
+    if (!is_expected(needed, ticks_ - first.tick)) senders.push_back(first.from);
   }
   return senders;
 }

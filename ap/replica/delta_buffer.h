@@ -24,8 +24,8 @@ class DeltaBuffer {
   void drop_if(const std::function<bool(MemberId from, const Actor& origin)>& unwanted);
   // The senders of the deltas that have waited too long. Each has its delta's dependencies.
   // A delta does not count while `is_expected` holds for the writes that it needs.
-  std::vector<MemberId> overdue_senders(
-      const std::function<bool(const VersionVector& needed)>& is_expected) const;
+  using IsExpected = std::function<bool(const VersionVector& needed, std::uint64_t waited_ticks)>;
+  std::vector<MemberId> overdue_senders(const IsExpected& is_expected) const;
   // The writes of `origin` that follow `held` here without a gap.
   struct Reach {
     Sequence last;

@@ -42,6 +42,7 @@ bool SyncClient::can_fetch_from(MemberId peer) const {
 void SyncClient::claim_changed(MemberId peer) {
   Lag& lag = lags_.at(peer);
   lag.covered = false;
+  lag.heard_at = ticks_;
   update_lag(peer, lag);
   consider_start();
 }
@@ -70,7 +71,7 @@ void SyncClient::update_lag(MemberId peer, Lag& lag) {
   } else if (!lag.missing) {
     lag.missing = theirs.claim.vector;
     lag.missing_since = ticks_;
-  } else if (lag.missing_since < ticks_ && is_arriving(*lag.missing)) {
+  } else if (lag.missing_since < ticks_ && is_arriving(*lag.missing, lag.missing_since)) {
     lag.missing_since = ticks_;
   }
   // An interrupted sync of release 0.2.0 leaves buckets ahead. If its server then loses its disk,
@@ -96,7 +97,7 @@ bool SyncClient::lacks_relayed(const VersionVector& theirs) const {
 
 // Whether pushes that are under way will bring the missing ones of `writes`. Some of those may
 // already wait in the buffer for the others.
-bool SyncClient::is_arriving(const VersionVector& writes) const {
+bool SyncClient::is_arriving(const VersionVector& writes, std::uint64_t missing_since) const {
   bool is_any_arriving = false;
   for (const auto& [actor, needed] : writes.entries()) {
     const Sequence held = causal_.vector().of(actor);
@@ -104,13 +105,22 @@ bool SyncClient::is_arriving(const VersionVector& writes) const {
     const DeltaBuffer::Reach buffered = applier_.buffer().reach(actor, held);
     if (buffered.last >= needed) continue;
     const std::optional<MemberId> origin = peers_.member_of(actor);
-    if (!origin || buffered.ends_at_gap ||
-        !options_.stream(*origin, StreamKind::kPushes).arriving) {
+    if (!origin || buffered.ends_at_gap) return false;
+    if (!options_.stream(*origin, StreamKind::kPushes).arriving &&
+        !is_stalled(*origin, {actor, needed}, missing_since)) {
       return false;
     }
     is_any_arriving = true;
   }
   return is_any_arriving && !mutants::arriving_pushes_pulled;
+}
+
+// Retransmissions delay all that a connection carries, including the announcement of its pushes.
+// The wait ends with the next heartbeat, or when the origin becomes unreachable.
+bool SyncClient::is_stalled(MemberId origin, const Dot& needed, std::uint64_t missing_since) const {
+  const PeerTable::Peer& peer = peers_.at(origin);
+  return peer.reachable && !zones_.is_remote(origin) && !peer.claim.vector.covers(needed) &&
+         lags_.at(origin).heard_at < missing_since && !mutants::stalled_pushes_pulled;
 }
 
 SyncClient::Import SyncClient::import(SyncSlice slice) {
@@ -181,7 +191,9 @@ std::uint64_t SyncClient::ticks_to_wait(MemberId peer, const Lag& lag) const {
 
 // Returns no member if no sync is due.
 MemberId SyncClient::choose_peer() {
-  const auto is_expected = [this](const VersionVector& needed) { return is_arriving(needed); };
+  const auto is_expected = [this](const VersionVector& needed, std::uint64_t waited) {
+    return is_arriving(needed, ticks_ - std::min(waited, ticks_));
+  };
   for (const MemberId id : applier_.buffer().overdue_senders(is_expected)) {
     if (may_ask(id) && !zones_.is_remote(id)) return id;
   }
@@ -190,7 +202,7 @@ MemberId SyncClient::choose_peer() {
   for (const auto& [id, lag] : lags_) {
     if (!lag.missing || !may_ask(id) || ticks_ - lag.missing_since < ticks_to_wait(id, lag))
       continue;
-    if (is_arriving(*lag.missing)) continue;
+    if (is_arriving(*lag.missing, lag.missing_since)) continue;
     const std::pair gain{!zones_.is_remote(id), causal_.vector().lacks(peers_.at(id).claim.vector)};
     if (gain.second > 0 && gain > most) {
       most = gain;

@@ -3,8 +3,8 @@
 //
 // A sync starts when a heartbeat shows missing dots. It starts at once if the link has just come
 // back, or if their origin is unreachable. Otherwise a push is probably on its way, so it waits
-// 100 ms, and for as long as the transport reports that the missing pushes are arriving. A peer in
-// another zone is asked last, and only by the gateway (ap/replica/zones.h).
+// 100 ms, and for as long as the missing pushes can be in transit. A peer in another zone is asked
+// last, and only by the gateway (ap/replica/zones.h).
 //
 // A sync that fits into one read is merged on arrival. A longer one is staged
 // (ap/replica/sync_stage.h), and so is one with a key in parts. The replica then covers the vector
@@ -79,6 +79,7 @@ class SyncClient {
     bool covered = false;                  // the local vector covers its claim
     std::optional<VersionVector> missing;  // its claim when the lag was first noticed
     std::uint64_t missing_since = 0;       // tick
+    std::uint64_t heard_at = 0;            // tick of its last heartbeat
     bool timed_out = false;                // its last session did
     std::uint64_t ahead_since = 0;         // tick since which only buckets differ, or 0
   };
@@ -100,7 +101,8 @@ class SyncClient {
   bool is_session(MemberId peer, std::uint64_t id) const;
   void update_lag(MemberId peer, Lag& lag);
   bool lacks_relayed(const VersionVector& theirs) const;
-  bool is_arriving(const VersionVector& writes) const;
+  bool is_arriving(const VersionVector& writes, std::uint64_t missing_since) const;
+  bool is_stalled(MemberId origin, const Dot& needed, std::uint64_t missing_since) const;
   std::uint64_t ticks_to_wait(MemberId peer, const Lag& lag) const;
   bool may_ask(MemberId peer) const;
   bool has_timed_out();

@@ -116,6 +116,7 @@ CAPSTAN_AP_MUTANT(displaced_actor_kept);  // a running peer stays refused after 
 // Slow links and zones
 CAPSTAN_AP_MUTANT(member_list_repeated);       // each outdated heartbeat gets the member list
 CAPSTAN_AP_MUTANT(arriving_pushes_pulled);     // a sync fetches the writes that are being pushed
+CAPSTAN_AP_MUTANT(stalled_pushes_pulled);      // the same, while packets are being retransmitted
 CAPSTAN_AP_MUTANT(pushes_follow_gap);          // pushes that a sync must bring anyway are sent
 CAPSTAN_AP_MUTANT(zones_pushed_directly);      // a write crosses once for each remote member
 CAPSTAN_AP_MUTANT(every_member_pulls_across);  // so does a heal

@@ -84,6 +84,8 @@ TEST_CASE("slow link mutants: a transfer sends its data once") {
   }
   check_needs_rule(ap::mutants::member_list_repeated, member_list_crosses_once);
   check_needs_rule(ap::mutants::arriving_pushes_pulled, backlog({}, LinkEvent::kBurst));
+  check_needs_rule(ap::mutants::stalled_pushes_pulled,
+                   backlog({.stall = 220 * kMillisecond}, LinkEvent::kBurst));
   check_needs_rule(
       ap::mutants::pushes_follow_gap,
       backlog({.bytes_per_second = 1'250'000, .backlog_bytes = 26'000'000, .value_bytes = 20'000},

@@ -24,6 +24,7 @@ struct SlowLink {
   std::size_t backlog_bytes = 2'000'000;
   std::size_t value_bytes = 1000;
   std::size_t log_window_bytes = kLogWindowBytes;
+  Micros stall = 0;  // of the connection from node 0, at the start of the transfer
 };
 
 class TwoSites {
@@ -144,6 +145,7 @@ inline std::string backlog_crosses(const SlowLink& link, LinkEvent event) {
   }
   const Micros start = sites.now();
   const std::uint64_t bytes_before = sites.bytes_to_far_site();
+  cluster.net->shaped().stall(0, 1, link.stall);
   if (event == LinkEvent::kBurst) sites.write_backlog();
   if (event == LinkEvent::kPartition) sites.heal();
   if (event == LinkEvent::kNewDisk) each_far([](SimNode& node) { node.wipe(); });

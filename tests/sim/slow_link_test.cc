@@ -77,6 +77,13 @@ TEST_CASE("slow link: the queue follows a falling capacity") {
   CHECK(link_returns_slower() == "");
 }
 
+TEST_CASE("slow link: a retransmission at the start of a burst does not double it") {
+  for (const Micros stall : {120 * kMillisecond, 170 * kMillisecond, 220 * kMillisecond}) {
+    CAPTURE(stall);
+    CHECK(backlog_crosses({.stall = stall}, LinkEvent::kBurst) == "");
+  }
+}
+
 TEST_CASE("slow link: a lost append does not double the backlog") {
   CHECK(append_is_lost_before_queue() == "");
 }

@@ -124,13 +124,14 @@ TEST_CASE_FIXTURE(Parts, "ap CellStore, KeyListing: derived state follows the ce
 TEST_CASE_FIXTURE(Parts, "ap DeltaBuffer, RemoteApplier: an early delta waits for its turn") {
   applier.receive(kPeer, remote_put(2, "b"));
   for (int i = 0; i < 4; ++i) buffer.tick();
-  const auto nothing = [](const VersionVector&) { return false; };
+  const auto nothing = [](const VersionVector&, std::uint64_t) { return false; };
   CHECK(buffer.overdue_senders(nothing) == std::vector{kPeer});
   CHECK(buffer.reach(kRemote, {0}).ends_at_gap);
   CHECK(buffer.reach(kRemote, {1}).last == Sequence{2});
   CHECK(buffer
-            .overdue_senders(
-                [](const VersionVector& needed) { return needed == VersionVector{{kRemote, {1}}}; })
+            .overdue_senders([](const VersionVector& needed, std::uint64_t waited) {
+              return waited == 4 && needed == VersionVector{{kRemote, {1}}};
+            })
             .empty());
   CHECK(!cells.load("b"));
   applier.receive(kPeer, remote_put(1, "a"));
