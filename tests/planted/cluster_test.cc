@@ -149,6 +149,7 @@ TEST_CASE("cluster mutants: an empty node waits for the keyspace list") {
   check_scenario_catches(node::mutants::log_proposal_trusted,
                          [] { return empty_node_proposes_log(true); });
   check_scenario_catches(node::mutants::routed_before_fill, empty_node_finds_cluster);
+  check_scenario_catches(node::mutants::replayed_rules_trusted, empty_node_applies_log_slowly);
   check_scenario_catches(node::mutants::token_cut_without_log, session_read_precedes_log);
 }
 

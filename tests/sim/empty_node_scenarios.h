@@ -100,6 +100,34 @@ inline std::string empty_node_finds_cluster() {
   return world.check_routing();
 }
 
+// Slow checkpoints keep a node on a new disk from applying the Raft log that it has received. The
+// last entries of that log create a keyspace.
+inline std::string empty_node_applies_log_slowly() {
+  using enum KeyspaceRequest::Action;
+  Options options;
+  options.low_request_limits = false;
+  options.checkpoint_bytes = 4096;
+  options.checkpoint_max = 500 * kMillisecond;
+  options.segment_bytes = std::size_t{4} << 20;
+  options.past_segments = 16;
+  QuietCluster world(Mode::kAp, 3, options);
+  SimNode& node = world.cluster.node(0);
+  REQUIRE(world.insist(1, QuietCluster::change(kCreate, "early/", Mode::kCp)));
+  REQUIRE(world.reaches_mode(1, "early/", Mode::kCp));
+  const std::string value(100'000, 'v');
+  for (std::size_t i = 0; i < 3 * kApplyBytesMax / value.size(); ++i) {
+    REQUIRE(world.insist(1, PutRequest{"early/" + std::to_string(i), value}));
+  }
+  REQUIRE(world.insist(1, QuietCluster::change(kCreate, "k/", Mode::kCp)));
+  REQUIRE(world.reaches_mode(1, "k/", Mode::kCp));
+  REQUIRE(world.insist(1, PutRequest{.key = "k/a", .value = "v"}));
+  world.replace_disk(0);
+  REQUIRE(world.cluster.within(QuietCluster::kPatience, [&] {
+    return world.log(0) != nullptr && node.machine()->knows_keyspaces();
+  }));
+  return world.has_key(0, "k/a") ? "" : "the default keyspace serves a CP key";
+}
+
 // A session read arrives before the node has a Raft log. The token's CP write never reaches it.
 inline std::string session_read_precedes_log() {
   EmptyNodeCluster world;

@@ -47,6 +47,7 @@ TEST_CASE("keyspaces: an empty node waits for the keyspace list") {
   CHECK(empty_node_proposes_log(false) == "");
   CHECK(empty_node_proposes_log(true) == "");
   CHECK(empty_node_finds_cluster() == "");
+  CHECK(empty_node_applies_log_slowly() == "");
 }
 
 TEST_CASE("keyspaces: an empty node keeps the CP part of a session token") {

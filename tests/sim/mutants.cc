@@ -122,7 +122,6 @@ const Switch kSwitches[] = {
     CAPSTAN_SWITCH(node::mutants, cold_request_overtaken),
     CAPSTAN_SWITCH(node::mutants, default_fence_ignored),
     CAPSTAN_SWITCH(node::mutants, founding_rows_kept),
-    CAPSTAN_SWITCH(node::mutants, replayed_rules_trusted),
     CAPSTAN_SWITCH(node::mutants, busy_tick_skips_eviction),
     CAPSTAN_SWITCH(ap::mutants, restored_replica_votes),
     CAPSTAN_SWITCH(node::mutants, request_ids_move_late),
