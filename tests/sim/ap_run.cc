@@ -193,12 +193,41 @@ class ApRun {
       const auto settled = [&] {
         return changes.open() == 0 && !(members_ = changes.settle()).empty();
       };
-      if (!cluster_.within(kConvergeWithin + cluster_.copy_time(), settled, 10 * kMillisecond)) {
+      const auto settles = [&] {
+        return cluster_.within(kConvergeWithin + cluster_.copy_time(), settled, 10 * kMillisecond);
+      };
+      if (!settles() && !(replace_separate_members() && settles())) {
         return world().fail("members", "10 s after the heal not all agree on who belongs:" +
                                            cluster_.faults->members().views());
       }
     }
     oracle_.set_members(members_);
+  }
+
+  // An empty majority has founded a second cluster, and has met an address that the first one never
+  // had. The manual says that they stay separate, so the operator rebuilds the first one's members.
+  bool replace_separate_members() {
+    const auto is_separate = [](const SimNode& old_node, const SimNode& new_node) {
+      if (!old_node.running() || !new_node.running()) return false;
+      const node::LifecycleRecord &first = old_node.machine()->lifecycle().record(),
+                                  &second = new_node.machine()->lifecycle().record();
+      const auto is_known = [&](node::AddressKey address) {
+        return std::ranges::count(first.roster.addresses, address) > 0;
+      };
+      return first.founding && second.founding && !first.founding->is_related(*second.founding) &&
+             first.founding->precedes(*second.founding) &&
+             !std::ranges::all_of(second.roster.addresses, is_known);
+    };
+    bool has_replaced = false;
+    for (const auto& member : cluster_.nodes) {
+      const auto refuses = [&](const auto& other) { return is_separate(*member, *other); };
+      if (std::ranges::none_of(cluster_.nodes, refuses)) continue;
+      member->crash(false);
+      cluster_.faults->replace_disk(member->number());
+      member->start();
+      has_replaced = true;
+    }
+    return has_replaced;
   }
 
   void check_convergence() {

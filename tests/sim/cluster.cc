@@ -83,7 +83,6 @@ std::optional<Reply> Cluster::ask(int number, RequestBody body, Micros patience)
 }
 
 Micros Cluster::copy_time() const {
-  if (!options.capacity) return 0;
   std::uint64_t largest = 0, rows = 0;
   for (const auto& each : nodes) {
     if (!each->running()) continue;

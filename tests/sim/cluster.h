@@ -34,9 +34,9 @@ class Cluster {
   // Runs until `done` holds, looking every `step`; false if `until` came first or an oracle broke.
   bool run_while_waiting(Micros until, const std::function<bool()>& done,
                          Micros step = kMillisecond);
-  // The same, for at most `patience` from now.
-  // The time in which the slow links, if any, can bring the largest replica to all other nodes.
+  // The time in which the links can bring the largest replica to all other nodes.
   Micros copy_time() const;
+  // Like run_while_waiting(), for at most `patience` from now.
   bool within(Micros patience, const std::function<bool()>& done, Micros step = kMillisecond) {
     return run_while_waiting(world.now() + patience, done, step);
   }

@@ -152,6 +152,7 @@ void Faults::node_started(int node) {
 void Faults::node_turned(int node) {
   const node::Machine& machine = *nodes_.at(node).machine();
   model_.turned(node);
+  if (is_rebuilt_again(node)) log_.begin(node, Effect::kFilling);
   if (log_.is_open(node, Effect::kFilling)) note_partial_fill(node);
   // Any member can still prove an AP replica outdated, and a power loss can undo the end of a
   // recovery until it is durable.
@@ -160,6 +161,7 @@ void Faults::node_turned(int node) {
       (gossip == nullptr || gossip->members().known_to_all()) &&
       nodes_.at(node).disk()->in_flight() == 0 && nodes_.at(node).has_stored_lifecycle()) {
     log_.end(node, Effect::kFilling);
+    if (const auto& founding = machine.lifecycle().record().founding) filled_in_[node] = *founding;
   }
   if (options_.salvage_crash && gossip != nullptr) crash_after_salvage(node, gossip->keeps_back());
   if (machine.log() != nullptr) has_had_log_.insert(node);
@@ -170,6 +172,25 @@ void Faults::node_turned(int node) {
   } else if (may_learn_late_.contains(node) || has_left) {
     log_.begin(node, Effect::kLoading);  // it has just learned that the cluster has keyspaces
   }
+}
+
+// A node that has lost data is rebuilt a second time if that data returns with an earlier cluster,
+// or with the old copy of another member (docs/combined-faults.md).
+bool Faults::is_rebuilt_again(int node) const {
+  const auto filled = filled_in_.find(node);
+  const auto has_had = [this](int any, Effect effect) { return log_.held_since(any, effect, 0); };
+  if (options_.mode != Mode::kAp || filled == filled_in_.end() ||
+      nodes_.at(node).machine()->lifecycle().state() != node::LifecycleState::kRebuilding ||
+      !(has_had(node, Effect::kNewDisk) || has_had(node, Effect::kCorrupt) ||
+        has_had(node, Effect::kOldCopy))) {
+    return false;
+  }
+  return std::ranges::any_of(nodes_.all_but({node}), [&](int other) {
+    if (!nodes_.at(other).running()) return false;
+    const auto& founding = nodes_.at(other).machine()->lifecycle().record().founding;
+    return has_had(other, Effect::kOldCopy) ||
+           (founding && founding->id != filled->second.id && founding->precedes(filled->second));
+  });
 }
 
 // A store is filled from the connected members that are filled themselves (docs/lifecycle.md).

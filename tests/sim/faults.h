@@ -147,6 +147,7 @@ class Faults {
   void strike_move();
   void strike_elections();
   void crash_voter(int node);
+  bool is_rebuilt_again(int node) const;
   void note_partial_fill(int node);
   void crash_after_salvage(int node, bool has_salvage);
   void cut_off_winner(int node);
@@ -171,6 +172,7 @@ class Faults {
   std::optional<RestoreSource> restore_source_;
   std::set<int> salvaging_;
   std::set<int> has_had_log_;     // an earlier process has opened the Raft log
+  std::map<int, node::Founding> filled_in_;  // the cluster in which each node's last rebuild ended
   std::set<int> may_learn_late_;  // the process may have started without knowing of that log
   std::uint64_t struck_ = 0;
   bool all_rebuilt_at_once_ = false;

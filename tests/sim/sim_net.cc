@@ -64,7 +64,7 @@ void SimNet::speed_up_links() {
 }
 
 Micros SimNet::transfer_bound(std::uint64_t bytes, std::uint64_t round_trips) const {
-  if (!options_.capacity) return 0;
+  if (!options_.capacity) return 2 * options_.delay_max * static_cast<Micros>(round_trips);
   return static_cast<Micros>(bytes * kSecond / options_.link_bytes_per_second) * 3 / 2 +
          2 * options_.link_delay * static_cast<Micros>(round_trips);
 }

@@ -30,8 +30,8 @@ class SimNet final : public Network {
 
   // The links between the sites of Options::sites.
   ShapedLinks& shaped() { return shaped_; }
-  // The time in which a link must carry `bytes`: one and a half times its least. 0 without a
-  // capacity.
+  // The time in which a link must carry `bytes`: its round trips, and one and a half times what its
+  // capacity needs.
   Micros transfer_bound(std::uint64_t bytes, std::uint64_t round_trips) const;
   void set_capacity(std::uint64_t bytes_per_second, Micros delay);
 
