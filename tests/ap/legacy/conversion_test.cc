@@ -15,6 +15,7 @@
 #include <variant>
 #include <vector>
 
+#include "ap/legacy/expiry_rows.h"
 #include "tests/ap/engine/late_write_scenarios.h"
 #include "tests/ap/legacy/conversion_scenarios.h"
 
@@ -165,8 +166,9 @@ std::uint64_t histories() {
   return count == nullptr ? 25 : std::stoull(count);
 }
 
-// Rows leave a counter without a TTL if a concurrent SET of the key has expired. `counter` names a
-// key to which that can happen.
+// Rows have two wrong results, which the conversion replaces with those of keys. An unapplied seal
+// hides the writes that survive it. A counter has no TTL if a concurrent SET of the key has
+// expired. `counter` names a key to which that can happen.
 void convert_in_isolation(History& history, std::string_view counter = {}) {
   history.in_each([](EngineWorld& world) { world.cut({{0}, {1}, {2}}); });
   history.run(3);
@@ -176,11 +178,16 @@ void convert_in_isolation(History& history, std::string_view counter = {}) {
     for (std::size_t node = 0; node < 3; ++node) {
       CAPTURE(node);
       for (const TypedKey& key : typed_keys()) {
-        CHECK(redis(history.converting, node, key.read) == redis(history.rows, node, key.read));
-        const std::string pttl = "pttl " + key.key, was = redis(history.rows, node, pttl);
-        const std::string is = redis(history.converting, node, pttl);
-        const bool may_gain_ttl = key.key == counter && was == "-1";
-        CHECK((is == was || (may_gain_ttl && is == redis(history.keys, node, pttl))));
+        const std::string pttl = "pttl " + key.key;
+        const bool is_sealed = legacy::has_seal(
+            legacy::applicable_moments(history.rows.engine(node).table(), key.key));
+        const bool may_gain_ttl = key.key == counter && redis(history.rows, node, pttl) == "-1";
+        for (const std::string& read : {key.read, pttl}) {
+          const std::string is = redis(history.converting, node, read);
+          const bool may_change = is_sealed || (may_gain_ttl && read == pttl);
+          if (may_change && is == redis(history.keys, node, read)) continue;
+          CHECK(is == redis(history.rows, node, read));
+        }
       }
     }
   }
