@@ -35,6 +35,7 @@
 #include "tests/sim/salvage_oracle.h"
 #include "tests/sim/script_users.h"
 #include "tests/sim/second_cluster.h"
+#include "tests/sim/separate_clusters.h"
 #include "tests/sim/table_writers.h"
 
 namespace capstan::sim {
@@ -196,38 +197,12 @@ class ApRun {
       const auto settles = [&] {
         return cluster_.within(kConvergeWithin + cluster_.copy_time(), settled, 10 * kMillisecond);
       };
-      if (!settles() && !(replace_separate_members() && settles())) {
+      if (!settles() && !(rebuild_separate_members(cluster_) && settles())) {
         return world().fail("members", "10 s after the heal not all agree on who belongs:" +
                                            cluster_.faults->members().views());
       }
     }
     oracle_.set_members(members_);
-  }
-
-  // An empty majority has founded a second cluster, and has met an address that the first one never
-  // had. The manual says that they stay separate, so the operator rebuilds the first one's members.
-  bool replace_separate_members() {
-    const auto is_separate = [](const SimNode& old_node, const SimNode& new_node) {
-      if (!old_node.running() || !new_node.running()) return false;
-      const node::LifecycleRecord &first = old_node.machine()->lifecycle().record(),
-                                  &second = new_node.machine()->lifecycle().record();
-      const auto is_known = [&](node::AddressKey address) {
-        return std::ranges::count(first.roster.addresses, address) > 0;
-      };
-      return first.founding && second.founding && !first.founding->is_related(*second.founding) &&
-             first.founding->precedes(*second.founding) &&
-             !std::ranges::all_of(second.roster.addresses, is_known);
-    };
-    bool has_replaced = false;
-    for (const auto& member : cluster_.nodes) {
-      const auto refuses = [&](const auto& other) { return is_separate(*member, *other); };
-      if (std::ranges::none_of(cluster_.nodes, refuses)) continue;
-      member->crash(false);
-      cluster_.faults->replace_disk(member->number());
-      member->start();
-      has_replaced = true;
-    }
-    return has_replaced;
   }
 
   void check_convergence() {
@@ -250,6 +225,10 @@ class ApRun {
                                    !cluster_.faults->books_were_lost());
         },
         5 * kMillisecond);
+    if (!equal && !world().failed() && !std::exchange(has_rebuilt_, true) &&
+        rebuild_separate_members(cluster_)) {
+      return check_convergence();
+    }
     if (!equal) {
       world().fail("convergence", "nodes differ 10 s after the heal:\n" + oracle_.differences());
     }
@@ -466,6 +445,7 @@ class ApRun {
   DiskReplacer replacer_{cluster_};
   DuplicateRunner duplicates_{cluster_};
   SecondCluster second_cluster_{cluster_};
+  bool has_rebuilt_ = false;  // the members of a separate cluster
   std::vector<int> members_;
   std::vector<std::string> left_in_;  // of the set under kShut, by member
 };
