@@ -83,7 +83,11 @@ void KeyspaceLog::look() {
     // late, and so does one that was a member before it lost its disk.
     is_read_ = is_read_ && saw_it_unused_ && own_.members().standing() != ap::Standing::kJoining;
   }
-  if (founder.stage == kWanted || std::exchange(has_log_, true)) return;
+  // No other voter would stop a sole founder whose member list is outdated.
+  const bool may_be_outdated = founder.stage == kSealed && founder.voters.empty() &&
+                               founder.member == config_.self && !own_.members().known_to_all() &&
+                               !mutants::sealed_log_trusted;
+  if (founder.stage == kWanted || may_be_outdated || std::exchange(has_log_, true)) return;
   stores_.open(kRaftGroup, std::nullopt,
                [this, life = std::weak_ptr<char>(life_)](std::unique_ptr<Store> store) {
                  if (life.lock()) begin(std::move(store));

@@ -12,7 +12,8 @@
 // waits.
 //
 // With fewer than three members, or before cluster version 3, the node that was asked bootstraps
-// alone and adds the others one by one. A single lost disk can then stop the log permanently.
+// alone, once all members confirm that the log is not in use. It adds the others one by one. A
+// single lost disk can then stop the log permanently.
 //
 // Invariants: all first voters start from the same configuration. An empty store takes part in no
 // bootstrap once the log is in use. A committed entry names the voters by then. A node's own member

@@ -39,6 +39,7 @@ CAPSTAN_NODE_MUTANT(cold_request_overtaken);  // a later write of its connection
 // The bootstrap of the keyspace log
 CAPSTAN_NODE_MUTANT(removed_voter_awaited);   // it waits for a voter that was removed
 CAPSTAN_NODE_MUTANT(log_bootstrapped_twice);  // the first voters repeat it on empty disks
+CAPSTAN_NODE_MUTANT(sealed_log_trusted);      // a sole founder repeats it on an old copy
 CAPSTAN_NODE_MUTANT(first_voters_unlogged);   // no entry names the first voters
 
 // A node that has lost the keyspace list

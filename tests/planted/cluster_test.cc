@@ -140,6 +140,7 @@ TEST_CASE("cluster mutants: an AP cluster bootstraps exactly one Raft group") {
   check_scenario_catches(node::mutants::first_voters_unlogged,
                          [] { return disk_is_lost_during_log_creation(0, kSecond, true); });
   check_scenario_catches(node::mutants::log_bootstrapped_twice, first_voters_lose_log);
+  check_scenario_catches(node::mutants::sealed_log_trusted, sole_log_founder_is_rolled_back);
   check_scenario_catches(node::mutants::log_founder_removed, sole_log_voter_is_removed);
 }
 

@@ -115,6 +115,31 @@ inline std::string first_voters_lose_log() {
   return world.leader() < 0 ? "" : "a second log has begun";
 }
 
+// During a rolling upgrade, one member bootstraps the Raft log alone. It later returns to a copy of
+// its disk in which the bootstrap is still to come.
+inline std::string sole_log_founder_is_rolled_back() {
+  Options options;
+  options.upgrade = true;
+  QuietCluster world(Mode::kAp, 3, options);
+  SimNode& founder = world.cluster.node(0);
+  founder.submit(QuietCluster::change(KeyspaceRequest::Action::kCreate, "k/", Mode::kCp),
+                 [](const Reply&) {});
+  REQUIRE(world.cluster.within(5 * kSecond, [&] { return world.log(0) != nullptr; }, 10));
+  const auto copy = founder.back_up();
+  REQUIRE(world.reaches_mode(1, "k/", Mode::kCp));
+  REQUIRE(world.insist(1, PutRequest{.key = "k/a", .value = "v"}));
+  world.cluster.wait(kSecond);
+  world.set_links(0, &Network::block);
+  founder.crash(false);
+  founder.restore(copy);
+  founder.start();
+  world.cluster.wait(2 * kSecond);
+  if (world.log(0) != nullptr && world.log(0)->raft().is_leader()) return "a second log has begun";
+  world.set_links(0, &Network::unblock);
+  const bool recovers = world.reaches_mode(0, "k/", Mode::kCp) && world.has_key(0, "k/a");
+  return recovers ? "" : "the keyspace does not recover";
+}
+
 // During a rolling upgrade, one member bootstraps the Raft log alone and then crashes.
 inline std::string sole_log_voter_is_removed() {
   Options options;

@@ -35,6 +35,7 @@ TEST_CASE("keyspaces: the Raft group survives a lost disk at any step of its cre
 
 TEST_CASE("keyspaces: a Raft group that was in use is never bootstrapped again") {
   CHECK(first_voters_lose_log() == "");
+  CHECK(sole_log_founder_is_rolled_back() == "");
 }
 
 TEST_CASE("keyspaces: the only voter of a new Raft group cannot be removed") {
