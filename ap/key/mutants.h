@@ -33,6 +33,7 @@ CAPSTAN_KEY_MUTANT(removed_member_collects);
 CAPSTAN_KEY_MUTANT(salvaged_persist_dropped);
 CAPSTAN_KEY_MUTANT(salvaged_deadline_ends_all);
 CAPSTAN_KEY_MUTANT(salvaged_expiry_beats_renewal);
+CAPSTAN_KEY_MUTANT(salvaged_delete_lacks_total);
 CAPSTAN_KEY_MUTANT(outline_keeps_root);
 // Parts of a large key (ap/replica/partial_merges.h)
 CAPSTAN_KEY_MUTANT(last_part_precedes_checkpoint);
@@ -51,6 +52,7 @@ CAPSTAN_KEY_MUTANT(unpublished_key_served);
 CAPSTAN_KEY_MUTANT(replaced_grant_lost);
 CAPSTAN_KEY_MUTANT(other_grant_counts_as_revived);
 CAPSTAN_KEY_MUTANT(shared_name_drops_delete);
+CAPSTAN_KEY_MUTANT(edited_string_forgotten);
 CAPSTAN_KEY_MUTANT(older_slot_ends_hidden_write);
 CAPSTAN_KEY_MUTANT(ttl_without_context_unpublished);
 CAPSTAN_KEY_MUTANT(list_counter_restarts);

@@ -63,10 +63,10 @@ void KeyRestorer::restore() {
 
 // What a deadline of the salvaged key has ended goes too, unless a peer has renewed the key. A
 // salvaged key joins several versions, so only its TTLs tell which writes have ended with them.
-void KeyRestorer::repeat_deletes() {
+VersionVector KeyRestorer::deleted_writes() const {
   const KeyHead& head = salvaged_.head;
   VersionVector gone = head.cleared();
-  std::shared_ptr<const StoredKey> now = parts_.keys.read(key_);
+  const std::shared_ptr<const StoredKey> now = parts_.keys.read(key_);
   const auto is_known = [seen = head.seen()](const KeyTtl& ttl) { return seen.covers(ttl.dot); };
   if (std::ranges::all_of(now->head().ttls(), is_known)) {
     const bool has_ended = view_.visible() != head.visible() && view_.visible().empty();
@@ -78,9 +78,64 @@ void KeyRestorer::repeat_deletes() {
     }
   }
   const DotSpans left = DotSpans(gone).without(DotSpans(now->head().cleared()));
-  const bool removes = left.intersects(now->cells().summary().live);
-  now.reset();
-  if (removes) parts_.editor.delete_writes(key_, gone);
+  return left.intersects(now->cells().summary().live) ? gone : VersionVector();
+}
+
+void KeyRestorer::repeat_deletes() {
+  const VersionVector gone = deleted_writes();
+  VersionVector in_head;
+  for (const auto& [actor, last] : gone.entries()) {
+    splits_counter({actor, last}) ? delete_from_cells({actor, last}) : in_head.raise(actor, last);
+  }
+  if (!in_head.empty()) parts_.editor.delete_writes(key_, in_head);
+}
+
+// A new edge inside a slot would violate C2 of crdt/key/cell.h. The replicas have kept different
+// totals before it, so they would read different sums.
+bool KeyRestorer::splits_counter(const Dot& last) const {
+  const std::shared_ptr<const StoredKey> now = parts_.keys.read(key_);
+  const KeyHead& head = now->head();
+  if (head.is_cleared(last) || last.sequence >= head.writer(last.actor).last ||
+      std::ranges::count(head.edges(), last) > 0 || key_mutants::salvaged_delete_lacks_total) {
+    return false;
+  }
+  bool splits = false;
+  now->cells().scan(
+      {}, [](const CellSummary& /*all*/) { return true; },
+      [&](ByteView, const KeyCell& cell) {
+        const KeySlot* slot = cell.find(last.actor);
+        splits = slot != nullptr && !slot->totals.empty() &&
+                 slot->increments().after < last.sequence && last.sequence < slot->last;
+        return !splits;
+      });
+  return splits;
+}
+
+// Deletes an actor's writes up to `last` one by one.
+void KeyRestorer::delete_from_cells(const Dot& last) {
+  const auto is_deleted = [&](const Dot& write) {
+    return write.actor == last.actor && write.sequence <= last.sequence;
+  };
+  const DotSpans visible = visible_now();
+  const KeyState now = [key = parts_.keys.read(key_)] {
+    return whole_key(key->head(), key->cells());
+  }();
+  for (const auto& [element, cell] : now.cells) {
+    if (cell.reg.is_shown(visible) && is_deleted(cell.reg.tag.dot)) {
+      parts_.editor.restamp(key_, element, std::nullopt, cell.reg.tag.stamp);
+    }
+    const KeySlot* slot = cell.find(last.actor);
+    if (slot == nullptr || slot->floor(visible) == slot->last) continue;
+    const bool has_grown = !is_deleted(slot->dot());
+    const KeySlot* seen = has_grown ? salvaged_.cells.get(element).find(last.actor) : slot;
+    if (seen == nullptr || seen->begun != slot->begun) continue;
+    KeySlot removal = *seen;
+    for (const KeySlot::Total& total : seen->totals) {
+      if (total.at <= last.sequence) removal.removed = std::max(removal.removed, total.at);
+    }
+    if (!has_grown) removal.removed = slot->last;
+    repeat_removal(element, removal);
+  }
 }
 
 void KeyRestorer::restore_register(const std::string& element, const KeyRegister& reg) {

@@ -1,6 +1,7 @@
 // Restores the writes of a salvaged key that no peer has, by the rules of ap/replica/rebuild.h.
 //
-//   deletes     are repeated first, for the writes that they had seen
+//   deletes     are repeated first, for the writes that they had seen. Of a counter that has grown
+//               since, they remove only a total that was salvaged.
 //   registers   return under a new dot, with their old timestamps
 //   increments  with a sum keep their actor, so that they merge with the original of an old copy
 //   a TTL       returns if it is the latest, or if it had replaced the current one
@@ -42,7 +43,10 @@ class KeyRestorer {
   KeyCell current(ByteView element) const;
   DotSpans visible_now() const;
 
+  VersionVector deleted_writes() const;
   void repeat_deletes();
+  bool splits_counter(const Dot& last) const;
+  void delete_from_cells(const Dot& last);
   void restore_register(const std::string& element, const KeyRegister& reg);
   void repeat_removal(const std::string& element, const KeySlot& slot);
   void restore_slot(const std::string& element, const KeySlot& slot);

@@ -1,5 +1,7 @@
 #include "ap/replica/salvaged_keys.h"
 
+#include <algorithm>
+
 #include "ap/key/stored_key.h"
 #include "ap/wire/mutants.h"
 #include "core/util/check.h"
@@ -23,7 +25,7 @@ Revision SalvagedKeys::add_row(ByteView name, ByteView row) {
   if (name.starts_with(kPagePrefix)) {
     const std::string key = Reader(name.substr(kPagePrefix.size())).name();
     each_cell_of_page(row, [&](ByteView element, const KeyCell& cell) {
-      add_cell(key, element, cell);
+      if (!cell.is_covered_by(everywhere_)) add_cell(key, element, cell);
       return true;
     });
   }
@@ -33,7 +35,7 @@ Revision SalvagedKeys::add_row(ByteView name, ByteView row) {
     const std::string key(stored.name());
     add(key, {stored.head(), {}});
     stored.cells().each_in_root([&](ByteView element, const KeyCell& cell) {
-      add_cell(key, element, cell);
+      add_beside_head(key, element, cell);
       return true;
     });
   }
@@ -43,12 +45,18 @@ Revision SalvagedKeys::add_row(ByteView name, ByteView row) {
 void SalvagedKeys::add(const std::string& key, const KeyState& state) {
   KeyHead& head = keys_[key].head;
   head.join(state.head, head.seen(), state.head.seen());
-  for (const auto& [element, cell] : state.cells) add_cell(key, element, cell);
+  for (const auto& [element, cell] : state.cells) add_beside_head(key, element, cell);
+}
+
+// A delete in the head needs the totals that it had seen.
+void SalvagedKeys::add_beside_head(const std::string& key, ByteView element, const KeyCell& cell) {
+  const auto has_total = [](const KeySlot& slot) { return !slot.totals.empty(); };
+  if (std::ranges::any_of(cell.slots, has_total) || !cell.is_covered_by(everywhere_))
+    add_cell(key, element, cell);
 }
 
 // A timestamp correction gives a later write of the same node an earlier timestamp.
 void SalvagedKeys::add_cell(const std::string& key, ByteView element, const KeyCell& cell) {
-  if (cell.is_covered_by(everywhere_)) return;
   CellMap& cells = keys_[key].cells;
   KeyCell joined = cells.get(element);
   const Dot ours = joined.reg.tag.dot, theirs = cell.reg.tag.dot;

@@ -2,7 +2,7 @@
 //
 // The backend can show old versions of a row beside the current one, and can have lost any row. A
 // key is therefore the join of all that is found. Only the cells with a write that some member may
-// lack are kept.
+// lack are kept, and the counters beside a head with such a write.
 #pragma once
 
 #include <functional>
@@ -31,6 +31,7 @@ class SalvagedKeys {
 
  private:
   void add_cell(const std::string& key, ByteView element, const KeyCell& cell);
+  void add_beside_head(const std::string& key, ByteView element, const KeyCell& cell);
 
   const VersionVector everywhere_;
   const MemoryBase nothing_;

@@ -73,6 +73,36 @@ inline std::string salvaged_counter_meets_renewal() {
   return expect_everywhere(world, "get n", "10");
 }
 
+// Only the corrupted node has a delete, and the others have incremented again. No replica has kept
+// the total that the delete had seen, so only the salvaged key can tell it.
+inline std::string salvaged_delete_splits_counter() {
+  struct Counter {
+    std::string add, read, expected;
+  };
+  const std::initializer_list<Counter> counters = {
+      {"incrby k", "get k", "6"},
+      {"hset k old v; hincrby k new 9; hincrby k n", "hgetall k", "n 6 new 18 old v"},
+      {"zincrby k 0 m; zincrby k", "zscore k m", "6"}};
+  for (const auto& [add, read, expected] : counters) {
+    const auto increment = [&](EngineWorld& world, const char* by) {
+      redis(world, 0, add + " " + by + (add.starts_with('z') ? " m" : ""));
+      world.run(kSecondTicks);
+    };
+    EngineWorld world(3);
+    if (add.starts_with('h')) redis(world, 0, "hset k gone v; hincrby k gone_too 1");
+    increment(world, "1");
+    world.cut({{0, 1}, {2}});
+    redis(world, 2, "del k");
+    world.get(2, DefragmentRequest{});  // starts a checkpoint
+    increment(world, "2");
+    increment(world, "4");
+    corrupt(world, 2);
+    world.start(2);
+    if (std::string wrong = expect_everywhere(world, read, expected); !wrong.empty()) return wrong;
+  }
+  return "";
+}
+
 // Its directory can still be imported or copied, and an absent member lacks the delete.
 inline std::string removed_member_keeps_tombstone() {
   EngineWorld world(4);
