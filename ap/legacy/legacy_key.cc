@@ -210,6 +210,12 @@ void RowKey::add_row(ByteView row, const Cell& cell, Writes& writes, Survey& sur
     survey.is_pending |= is_unnamed || (known_ != nullptr && !known_->covers(write));
   });
   if (!has_cell || is_markers_) return;
+  // An edit of an expired string keeps the mark of the replaced value, and a SET discards it.
+  if (row == key_ && !key_mutants::edited_string_forgotten) {
+    for (const auto& [write, mark] : marks_of(cell.siblings)) {
+      if (mark.hides && mark.hides != cell.tag.dot) writes.add_hidden(span_of(mark.hides));
+    }
+  }
   const CellPart hidden = hidden_part(row, cell);
   if (hidden.has_register) {
     writes.add_hidden(span_of(cell.tag.dot));

@@ -9,6 +9,8 @@ namespace capstan {
 KeyLosses::Side::Side(const Input& input, const KeyHead& merged)
     : saw(input.saw),
       visible(input.head.visible()),
+      hidden(DotSpans(key_mutants::unlisted_write_counts_expired ? saw : input.head.seen())
+                 .without(visible)),
       is_renewed(std::ranges::any_of(input.head.ttls(), [&](const KeyTtl& ttl) {
         return !ttl.is_unverified_expiry() && merged.find(ttl.dot) != nullptr &&
                !key_mutants::expired_value_unlisted;
@@ -69,7 +71,7 @@ std::vector<KeyLoss> KeyLosses::losses_of(const Side& side, const Side& other, c
 bool KeyLosses::loses_to_expiry(const KeyRegister& reg, const KeyRegister& winner,
                                 const Side& other) const {
   if (reg.deletes || !winner.is_value() || merged_.is_cleared(reg.tag.dot)) return false;
-  if (winner.origin != reg.origin && !other.visible.contains(reg.tag.dot)) return true;
+  if (winner.origin != reg.origin && other.hidden.contains(reg.tag.dot)) return true;
   return !visible_.contains(winner.tag.dot) && !merged_.is_cleared(winner.tag.dot);
 }
 

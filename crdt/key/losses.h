@@ -53,6 +53,7 @@ class KeyLosses {
 
     const VersionVector& saw;
     DotSpans visible;
+    DotSpans hidden;  // a converted head does not list the writes that its cells have replaced
     bool is_renewed;  // it has a TTL that remains
   };
 

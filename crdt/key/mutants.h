@@ -25,6 +25,7 @@ CAPSTAN_KEY_MUTANT(late_ttl_ignored);
 CAPSTAN_KEY_MUTANT(late_message_expires);
 CAPSTAN_KEY_MUTANT(expiry_restarts_slot);
 CAPSTAN_KEY_MUTANT(expired_value_unlisted);
+CAPSTAN_KEY_MUTANT(unlisted_write_counts_expired);
 // Wrong clocks
 CAPSTAN_KEY_MUTANT(unverified_clock_trusted);
 CAPSTAN_KEY_MUTANT(early_expiry_stays);

@@ -4,8 +4,10 @@
 
 #include <algorithm>
 #include <cstddef>
+#include <set>
 #include <string>
 #include <variant>
+#include <vector>
 
 #include "ap/wire/packed.h"
 #include "crdt/key/key.h"
@@ -220,6 +222,40 @@ inline std::string grant_meets_converted_revocation() {
   StatusResult status;
   world.engine(1).describe(status);
   return status.returned == 0 ? "" : "the node reports a revived value";
+}
+
+// Node 2 renews a string that expires on node 0, where a client then writes it. Only an edit loses
+// the renewed value, whichever node has written that.
+inline std::string replaced_strings_are_converted() {
+  RowWorld world;
+  std::set<std::string> edited;
+  std::vector<std::string> renewals, before_deadline, after_deadline;
+  for (const std::size_t writer : {0U, 1U, 2U}) {
+    for (const std::string command : {"append", "setrange", "set", "del"}) {
+      const std::string key = command + std::to_string(writer);
+      redis(world, writer, "set " + key + " old ex 2");
+      renewals.push_back("expire " + key + " 3600");
+      if (command == "del") before_deadline.push_back("del " + key);
+      after_deadline.push_back((command == "del" ? "set" : command) + " " + key +
+                               (command == "setrange" ? " 0 new" : " new"));
+      if (command == "append" || command == "setrange") edited.insert(key);
+    }
+  }
+  world.run(kSecondTicks);
+  world.cut({{0, 1}, {2}});
+  for (const std::string& command : renewals) redis(world, 2, command);
+  for (const std::string& command : before_deadline) redis(world, 0, command);
+  world.run(5 * kSecondTicks);
+  for (const std::string& command : after_deadline) redis(world, 0, command);
+  world.run(10);
+  world.upgrade(kSecondTicks);
+  if (std::string wrong = expect_everywhere(world, "get append1", "new"); !wrong.empty())
+    return wrong;
+  const Reply log = world.get(1, ConflictsRequest{});
+  for (const Conflict& lost : std::get<ConflictsResult>(log.body).conflicts) {
+    if (edited.erase(lost.key) == 0) return "the log lists the replaced value of " + lost.key;
+  }
+  return edited.empty() ? "" : "the log lacks the renewed value of " + *edited.begin();
 }
 
 // Both sides of a partition revoke their own grant of a lease ID. The ledger must keep the status

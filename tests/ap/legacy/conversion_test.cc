@@ -246,7 +246,7 @@ TEST_CASE("conversion: directed histories end as the rules of expiry say") {
         new_disk_meets_publication, older_element_survives_expiry, grant_meets_converted_revocation,
         list_grows_after_conversion, ttl_of_version_1_is_converted, kept_write_amid_expired_ones,
         second_renewal_after_conversion, restored_write_has_later_ttl,
-        two_revocations_are_converted}) {
+        two_revocations_are_converted, replaced_strings_are_converted}) {
     CHECK(scenario() == "");
   }
 }
