@@ -72,7 +72,8 @@ int conflicts_command(Cli& cli) {
   }
   for (const Conflict* one : shown) {
     const std::string lost = value_of(one->loser_value, one->loser_deletes);
-    const std::string won = value_of(one->winner_value, one->winner_deletes);
+    const std::string won =
+        value_of(one->winner_value, one->winner_deletes && one->winner_value != ap::kExpiredWinner);
     if (cli.plain()) {
       cli.print(lost_row_text(one->key) + "\t" + one->loser_id + "\t" + lost + "\t" +
                 one->winner_id + "\t" + won);
@@ -264,7 +265,7 @@ extern const Subcommand kRestoreCommand = {
     .run = restore_command,
     .help = R"(capstan restore ID [flags]    reapply a write that lost a conflict (AP)
 
-The value is written again, with its original deadline, and replaces the current
+The value is written again, with its last known TTL, and replaces the current
 one. A lost increment is added again. For a misrouted write, the command repeats
 all misrouted writes of that node to the key. An ID that is not in capstan
 conflicts exits with 3. For a field or element that lost to a concurrent write,

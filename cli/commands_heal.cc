@@ -75,8 +75,8 @@ extern const Subcommand kHealReportCommand = {
     .help = R"(capstan heal-report [N] [flags]    account for writes during a partition (AP)
 
 The report covers the Nth most recent partition (default: 1). It counts each
-node's writes as survived, superseded, merged, lost or expired. Each key or TTL
-that a command sets is one write. An unaccounted write exits with 9. Raise
+node's writes as survived, superseded, merged, lost or expired. A command makes
+one write to each key that it changes. An unaccounted write exits with 9. Raise
 --timeout for millions of keys.
 )"};
 

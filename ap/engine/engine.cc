@@ -435,10 +435,12 @@ void Engine::State::ask_if_due() {
 void Engine::State::report(const std::vector<Event>& events) {
   for (const Event& event : events) {
     const Level level = event.alarm ? Level::kError : Level::kInfo;
+    const std::string epoch = std::to_string(config.epoch.value);
     if (event.key.empty()) {
-      trace(level, event.name, event.text, {{"node", config.name}});
+      trace(level, event.name, event.text, {{"node", config.name}, {"epoch", epoch}});
     } else {
-      trace(level, event.name, event.text, {{"node", config.name}, {"key", event.key}});
+      trace(level, event.name, event.text,
+            {{"node", config.name}, {"key", event.key}, {"epoch", epoch}});
     }
   }
 }

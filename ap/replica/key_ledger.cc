@@ -99,6 +99,7 @@ void log_loss(Books& books, const StoredKey& key, const DotSpans& visible, const
   winner.tag = now.reg.tag.dot == loss.dot ? LwwTag() : now.reg.tag;
   winner.deletes = now.reg.deletes || !now.exists(visible);
   if (!winner.deletes) winner.value = text_of(now, loss.element, visible, buffer);
+  if (winner.deletes && loss.cause == KeyLoss::Cause::kExpiry) winner.value = kExpiredWinner;
   if (loss.contents.sum) {
     return books.increment_lost(
         row, loss.dot, data::counter_text("0", *loss.contents.sum, loss.contents.kind), winner);

@@ -38,6 +38,7 @@ inline constexpr ByteView kMisroutedWrite = "(misrouted write)";
 inline constexpr ByteView kMisroutedIncrement = "(misrouted increment)";
 inline constexpr ByteView kPartlyApplied = "(a part of this amount is applied)";
 inline constexpr ByteView kListEdit = "(an edit inside a list that has moved)";
+inline constexpr ByteView kExpiredWinner = "(expired)";  // this winner also counts as a delete
 inline constexpr ByteView kMissedRenewal = "(renewed, but the cluster no longer had the key)";
 inline constexpr ByteView kRenewedAmount = "(renewed, but the cluster no longer had this amount)";
 

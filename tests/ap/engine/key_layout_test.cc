@@ -141,7 +141,8 @@ TEST_CASE_FIXTURE(KeyLayout, "ap keys: a value that an expiry takes from a renew
   const Reply reply = world.get(0, ConflictsRequest{});
   const auto& listed = std::get<ConflictsResult>(reply.body).conflicts;
   CHECK(redis(world, 0, "hget s cart") == "nil");
-  CHECK(std::ranges::count(listed, "tea", &Conflict::loser_value) == 1);
+  REQUIRE(std::ranges::count(listed, "tea", &Conflict::loser_value) == 1);
+  CHECK(std::ranges::find(listed, "tea", &Conflict::loser_value)->winner_value == "(expired)");
 }
 
 TEST_CASE_FIXTURE(KeyLayout,
@@ -269,6 +270,7 @@ TEST_CASE_FIXTURE(KeyLayout, "ap keys: a salvage keeps a PERSIST, and the writes
   CHECK(salvaged_persist_meets_salvaged_ttl() == "");
   CHECK(salvaged_ttl_meets_later_field() == "");
   CHECK(salvaged_counter_meets_renewal() == "");
+  CHECK(salvaged_delete_splits_counter() == "");
 }
 
 TEST_CASE_FIXTURE(KeyLayout, "ap keys: a removed member collects no garbage") {
