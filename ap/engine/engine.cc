@@ -130,7 +130,7 @@ void Engine::State::tick() {
   const JobQueue::Hold hold(jobs);
   tick_waits = false;
   ++served_ticks;
-  members.tick();
+  members.tick(stop != Stop::kNo && !mutants::stopping_member_releases);
   quorums.tick();
   follow_members();
   follow_membership();

@@ -9,13 +9,14 @@ namespace capstan::ap::mutants {
 #define CAPSTAN_ENGINE_MUTANT(name) inline constexpr bool name = false
 #endif
 
-CAPSTAN_ENGINE_MUTANT(stop_keeps_writes);        // a graceful stop does not wait for its peers
-CAPSTAN_ENGINE_MUTANT(stop_trusts_joiner);       // it relies on a peer that has not joined yet
-CAPSTAN_ENGINE_MUTANT(stop_keeps_repairs);       // it ignores what the replica writes meanwhile
-CAPSTAN_ENGINE_MUTANT(stop_after_short_outage);  // it gives up as soon as it reaches no peer
-CAPSTAN_ENGINE_MUTANT(stop_during_long_sync);    // or while a peer is still fetching its writes
-CAPSTAN_ENGINE_MUTANT(expiry_during_sync);       // TTLs are processed while a sync is half merged
-CAPSTAN_ENGINE_MUTANT(batch_during_sync);        // a batch of commands reads a half-merged sync
+CAPSTAN_ENGINE_MUTANT(stop_keeps_writes);         // a graceful stop does not wait for its peers
+CAPSTAN_ENGINE_MUTANT(stop_trusts_joiner);        // it relies on a peer that has not joined yet
+CAPSTAN_ENGINE_MUTANT(stopping_member_releases);  // a leaving member relies on it
+CAPSTAN_ENGINE_MUTANT(stop_keeps_repairs);        // it ignores what the replica writes meanwhile
+CAPSTAN_ENGINE_MUTANT(stop_after_short_outage);   // it gives up as soon as it reaches no peer
+CAPSTAN_ENGINE_MUTANT(stop_during_long_sync);     // or while a peer is still fetching its writes
+CAPSTAN_ENGINE_MUTANT(expiry_during_sync);        // TTLs are processed while a sync is half merged
+CAPSTAN_ENGINE_MUTANT(batch_during_sync);         // a batch of commands reads a half-merged sync
 CAPSTAN_ENGINE_MUTANT(batch_answered_early);  // its writes are acknowledged before they are durable
 CAPSTAN_ENGINE_MUTANT(late_removal_ignored);  // a switch keeps an addition that it has copied
 CAPSTAN_ENGINE_MUTANT(watches_wait_for_job);  // no watch stream is woken during a long command

@@ -431,7 +431,7 @@ void Members::finish_evictions() {
   changed(true);
 }
 
-void Members::tick() {
+void Members::tick(bool is_stopping) {
   ++ticks_;
   finish_evictions();
   if (standing() == Standing::kJoining) join_if_met();
@@ -441,7 +441,7 @@ void Members::tick() {
     for (const Member& member : probed()) send_to(member.id);
   }
   if (standing() == Standing::kMember) {
-    part_from_leaving();
+    if (!is_stopping) part_from_leaving();
     seal_log();
   }
   std::vector<Leaving> waiting = std::exchange(leaving_, {});

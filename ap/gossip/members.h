@@ -91,7 +91,9 @@ class Members {
   void met(MemberId stranger) { send_to(stranger); }
   void receive(MemberId from, const Group& theirs);
   void receive(MemberId from, const Beat& beat);
-  void tick();
+  // A stopping node releases no leaving member, because it hands over only the writes that it had
+  // when its stop began (ap/engine/stop_handover.h).
+  void tick(bool is_stopping);
 
   // Why a request cannot be carried out here now.
   std::optional<Refusal> refusal(bool writes) const;

@@ -171,6 +171,7 @@ TEST_CASE("cluster mutants: Raft commits a removal first") {
 TEST_CASE("cluster mutants: joining and corrupted members change the membership correctly") {
   check_scenario_catches(node::mutants::raft_member_unlisted, only_raft_knows_member);
   check_scenario_catches(ap::mutants::stop_trusts_joiner, member_stops_beside_joiner);
+  check_scenario_catches(ap::mutants::stopping_member_releases, member_leaves_beside_stopping_one);
   check_scenario_catches(ap::mutants::joiner_admits_anyone, unadded_node_meets_joiner);
   check_scenario_catches(ap::mutants::rebuild_blocks_removal, corrupted_members_lose_peer);
 }

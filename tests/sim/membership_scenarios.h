@@ -160,6 +160,27 @@ inline std::string member_stops_beside_joiner() {
   return world.has_key(1, "k") ? "" : "only a node that is no member has the write";
 }
 
+// The last write of a leaving member reaches only a member whose stop has begun. That one hands
+// over only what it had then, and its disk may be replaced.
+inline std::string member_leaves_beside_stopping_one() {
+  QuietCluster world(Mode::kAp);
+  world.cluster.net->drop = [](int from, int to, const node::PeerMessage& message) {
+    return (from == 0 || to == 1) && QuietCluster::carries_ap_writes(message);
+  };
+  REQUIRE(world.insist(0, PutRequest{.key = "delays the stop", .value = "v"}));
+  world.cluster.node(0).stop_cleanly([] {});
+  world.cluster.wait(100 * kMillisecond);
+  REQUIRE(world.insist(2, PutRequest{.key = "k", .value = "v"}));
+  const MemberChangeRequest removal{.action = MemberChangeRequest::Action::kRemove,
+                                    .member = world.cluster.node(2).id()};
+  const std::optional<Reply> reply = world.cluster.ask(1, removal, 2 * kSecond);
+  if (reply && reply->outcome == Outcome::kOk) return "only a stopping member has the write";
+  world.cluster.net->drop = nullptr;
+  const auto has_left = [&] { return world.cluster.node(1).machine()->members().size() == 2; };
+  if (!world.cluster.within(QuietCluster::kPatience, has_left)) return "the member does not leave";
+  return world.has_key(1, "k") ? "" : "the write is lost";
+}
+
 // The Raft group has a member whose gossip record was lost, for example in a crash.
 inline std::string only_raft_knows_member() {
   QuietCluster world(Mode::kAp, 3, with_spares(1));

@@ -31,6 +31,10 @@ TEST_CASE("membership: a stopping member hands its writes to a full member") {
   CHECK(member_stops_beside_joiner() == "");
 }
 
+TEST_CASE("membership: a stopping member releases no leaving one") {
+  CHECK(member_leaves_beside_stopping_one() == "");
+}
+
 TEST_CASE("membership: every Raft member enters the member list") {
   CHECK(only_raft_knows_member() == "");
 }
