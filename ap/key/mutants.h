@@ -19,6 +19,7 @@ CAPSTAN_KEY_MUTANT(expiry_logged_apart);
 CAPSTAN_KEY_MUTANT(expiry_always_final);
 CAPSTAN_KEY_MUTANT(replayed_expiry_verified);
 CAPSTAN_KEY_MUTANT(stale_write_kept);
+CAPSTAN_KEY_MUTANT(repeated_sync_discards);
 CAPSTAN_KEY_MUTANT(empty_key_split);
 CAPSTAN_KEY_MUTANT(renewed_key_stays_due);
 CAPSTAN_KEY_MUTANT(extended_key_detached);

@@ -30,7 +30,12 @@ void StaleKeys::find(const StoredKey& ours, const ReplicatedKey::Arrival& arriva
                      const SyncSlice& slice, const DeletedKeys* deleted) {
   if (key_mutants::stale_write_kept) return;
   find_incoming(ours, arrival, slice);
-  if (deleted != nullptr && arrival.state.is_whole) find_local(ours, arrival, slice, *deleted);
+  // A crash can repeat a staged sync. Its deletes are known then, and the local writes are later.
+  const bool is_repeated =
+      arrival.we_saw.covers(arrival.they_saw) && !key_mutants::repeated_sync_discards;
+  if (deleted != nullptr && arrival.state.is_whole && !is_repeated) {
+    find_local(ours, arrival, slice, *deleted);
+  }
 }
 
 // A side that has seen a slot start and no longer holds it has collected a removal of that start.

@@ -110,6 +110,7 @@ TEST_CASE("mutants: every broken rule of an engine that stores keys is caught") 
       {&hidden_register_hides_key, ap::test::import_follows_collected_delete},
       {&new_head_unannounced, ap::test::heal_is_announced},
       {&last_part_precedes_checkpoint, ap::test::crash_between_parts},
+      {&repeated_sync_discards, ap::test::full_sync_is_merged_again},
       {&partial_merge_forgotten, ap::test::crash_between_parts},
       {&stale_part_forgotten, ap::test::import_follows_collected_delete},
       {&expiry_always_final, ap::test::write_follows_missed_renewal},

@@ -66,6 +66,41 @@ inline std::string crash_between_parts() {
   return "";
 }
 
+// A node on a new disk crashes before a checkpoint has recorded the end of its full sync, so it
+// merges that sync again. It has received a later write meanwhile, and reaches no peer.
+inline std::string full_sync_is_merged_again() {
+  for (int ticks = 1; ticks < 5; ++ticks) {
+    EngineWorld world(3);
+    use_small_slices(world);
+    redis(world, 0, "rw.add w kept again; rw.rem w again");
+    for (int i = 0; i < 10; ++i) redis(world, 0, "set k" + std::to_string(i) + " v");
+    world.run(5 * kSecondTicks);
+    world.crash(2);
+    world.wipe(2);
+    world.start(2);
+    world.hold_checkpoints(2, true);
+    world.run(2 * kSecondTicks);
+    world.slow_jobs(2, true);
+    world.hold_checkpoints(2, false);
+    world.run(ticks);
+    world.hold_checkpoints(2, true);
+    world.slow_jobs(2, false);
+    world.run(kSecondTicks);
+    redis(world, 0, "rw.add w again");
+    world.run(kSecondTicks);
+    world.cut({{0, 1}, {2}});
+    world.crash(2);
+    world.hold_checkpoints(2, false);
+    world.start(2);
+    world.run(kSecondTicks);
+    if (std::string wrong = expect_everywhere(world, "rw.members w", "again kept");
+        !wrong.empty()) {
+      return wrong + " after " + std::to_string(ticks) + " ticks";
+    }
+  }
+  return "";
+}
+
 // The cluster has collected the fields that a DEL and an HDEL had seen. Only those win over the
 // earlier writes of an import.
 inline std::string import_follows_collected_delete() {
