@@ -241,8 +241,8 @@ bool Engine::State::sweep() {
   return swept.has_begun;
 }
 
-// A conversion changes no read, so neither a mode switch nor a handover pauses it. Peers that have
-// begun theirs take no rows.
+// Neither a mode switch nor a handover pauses the conversion, because peers that have begun theirs
+// take no rows.
 bool Engine::State::convert() {
   if (stop >= Stop::kMark || !checkpointer.has_room() || wal.pressure().congested()) return false;
   const bool stored_keys = replica.stores_keys();

@@ -607,6 +607,7 @@ void Engine::describe(StatusResult& status) const {
   status.vector_text = s.names.text(data.vector);
   status.digest_text = s.names.hex(data.digest.low ^ data.digest.high);
   status.divergence_alarm = s.replica.diverged();
+  status.unconverted_stores = !s.replica.stores_keys() || s.replica.is_converting() ? 1 : 0;
   status.returned = s.replica.returned();
   const SyncBytes& bytes = s.replica.sync_bytes();
   status.sync_bytes_in = bytes.in;

@@ -312,6 +312,7 @@ struct StatusResult {
   std::vector<std::string> warnings;                 // advice that does not make the node unhealthy
   std::uint64_t quota_bytes = 0;                     // the storage quota; 0: none
   int cluster_version = 1, max_cluster_version = 1;  // active, and supported by this node
+  std::uint64_t unconverted_stores = 0;  // that use a layout from before cluster version 5
   LifecycleStatus lifecycle;
   std::vector<CatchUpStatus> catch_up;
   Consistency consistency;  // of a request that sets no level

@@ -360,6 +360,7 @@ void fields(auto& io, Is<StatusResult> auto& s) {
   io.field("divergence_alarm", s.divergence_alarm);
   io.field("cluster_version", s.cluster_version);
   io.field("max_cluster_version", s.max_cluster_version);
+  io.field("unconverted_stores", s.unconverted_stores);
   io.field("returned", s.returned);
   io.field("sync_bytes_in", s.sync_bytes_in);
   io.field("sync_bytes_out", s.sync_bytes_out);

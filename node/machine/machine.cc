@@ -392,6 +392,7 @@ StatusResult Machine::describe(const KeyspaceRule& rule) const {
       add_database_sizes(status.databases, part.databases);
     }
     std::ranges::move(part.warnings, std::back_inserter(status.warnings));
+    status.unconverted_stores += part.unconverted_stores;
     status.divergence_alarm = status.divergence_alarm || part.divergence_alarm;
   }
   return status;

@@ -447,6 +447,8 @@ std::string Monitor::metrics_text(const net::DoorCounts& clients, std::size_t cl
   out.gauge("capstan_writes_allowed", "1 if the disk space and the quotas allow writes.",
             std::ranges::find(now_health.checks, "space", &net::HealthCheck::name)->ok);
   out.gauge("capstan_cluster_version", "Active cluster version.", status.cluster_version);
+  out.gauge("capstan_unconverted_stores", "Stores that use a layout from before cluster version 5.",
+            status.unconverted_stores);
   storage_metrics(out, status, stores.disk_totals());
   store_metrics(out, machine.groups(), stores.statuses());
 

@@ -95,6 +95,8 @@ def open_fixture(cluster, groups=()):
             bulk.write(nodes[0], placement)
             last = next(reversed(bulk.values))
             wait_until(lambda: all(x.redis("EXISTS", last) for x in nodes), "replication")
+        for node in nodes:
+            assert node.status()["unconverted_stores"] >= len(PLACEMENTS), node
         cluster.stop()
         for node in nodes:
             node.flags, node.env = [], {}
@@ -114,6 +116,13 @@ def logged(node, event):
 def wait_logged(event, *nodes, stores=AP_STORES):
     wait_until(lambda: all(x.check_running() and logged(x, event) >= stores for x in nodes),
                f"{event} on {nodes}", pause_max=0.002)
+
+
+def wait_converted(cluster):
+    """A store whose conversion reached a checkpoint before a restart logs nothing afterwards."""
+    cluster.wait_ready()
+    eventually_equal(lambda: [node.status()["unconverted_stores"] for node in cluster.nodes],
+                     [0] * 3, "the conversion")
 
 
 def verify(cluster, model, bulk):
@@ -152,6 +161,8 @@ def the_stored_rows_convert():
         cluster.start()
         wait_logged("conversion_complete", *cluster.nodes)
         verify(cluster, model, bulk)
+        eventually_equal(lambda: [x.metrics()["capstan_unconverted_stores"] for x in cluster.nodes],
+                         [0] * 3)
         for node, name in zip(cluster.nodes, ["expired", "ttl_missed", "sealed"]):
             write(node, model, group(name), 7, [7])  # an expired key starts empty
         model.write(cluster.nodes[0])
@@ -177,7 +188,7 @@ def the_conversion_outlasts_kills(groups):
                            pause_max=0.002)
         for counts in zip(*completed):
             assert sum(count < AP_STORES for count in counts) >= 3, f"late kills: {completed}"
-        wait_logged("conversion_complete", *cluster.nodes)
+        wait_converted(cluster)
         verify(cluster, model, bulk)
 
 
