@@ -27,7 +27,18 @@ ABSENT, NO_TTL = -2, -1  # replies of PEXPIRETIME
 
 
 class TooSlow(Exception):
-    """A step has missed the deadline of a key, so the history is not the intended one."""
+    """A step has missed a deadline or its quorum, so the history is not the intended one."""
+
+
+@contextlib.contextmanager
+def requiring_quorum():
+    """A node that stalls for 250 ms is unreachable, so a busy machine can take a quorum away."""
+    try:
+        yield
+    except Refused as error:
+        if str(error).split()[0] in ("CLUSTERDOWN", "UNKNOWN"):
+            raise TooSlow from error
+        raise
 
 
 def history(*axes, level="local", **keywords):
@@ -40,7 +51,8 @@ def history(*axes, level="local", **keywords):
                       Cluster("ap", flags=[f"--consistency={level}"]) as cluster):
                     wait_until(lambda: all(x["cluster_version"] == x["max_cluster_version"]
                                            for x in statuses(cluster)), "the cluster version")
-                    return function(cluster, ttl, *values)
+                    with requiring_quorum() if level == "quorum" else contextlib.nullcontext():
+                        return function(cluster, ttl, *values)
             raise AssertionError(f"the machine is too slow for a TTL of {ttl} ms")
         return case(*axes, **keywords)(run)
     return register
