@@ -17,6 +17,7 @@
 #include "core/api/reply.h"
 #include "core/api/request.h"
 #include "core/util/cluster_version.h"
+#include "datatypes/command_cost.h"
 #include "datatypes/data_store.h"
 #include "datatypes/element.h"
 
@@ -50,6 +51,7 @@ struct DataCommand {
   std::string_view name;  // in lower case
   int arity;              // with the name; negative: at least so many
   Kind kind;
+  CommandCost cost;
   int first_key, last_key, key_step;  // where among the arguments its keys are; -1: to the end
   int element_step;  // behind a single key, each so many is the name of an element; 0: none is
   DataResult (*run)(DataStore& store, const Args& args);  // null for datatypes/script_call.h

@@ -333,26 +333,27 @@ constexpr auto kTable = [] {
   using enum DataCommand::Kind;
   using enum Permission::Kind;
   using enum sequence::End;
+  using costs::kAny, costs::kListPop, costs::kMove, costs::kPoint;
   constexpr KeyType kList = KeyType::kList;
   auto table = std::to_array<DataCommand>({
-      {"lindex", 3, kReads, 1, 1, 1, 0, lindex, {kRead}},
-      {"linsert", 5, kAdds, 1, 1, 1, 0, linsert, {kWrite}},
-      {"llen", 2, kReads, 1, 1, 1, 0, llen, {kRead}},
-      {"lmove", 5, kMoves, 1, 2, 1, 0, lmove, {kReadWrite, kWrite}, kList},
-      {"lmpop", -4, kRemoves, 3, -1, 1, 0, lmpop, {kReadWrite}},
-      {"lpop", -2, kRemoves, 1, 1, 1, 0, pop<kHead>, {kReadWrite}},
-      {"lpos", -3, kReads, 1, 1, 1, 0, lpos, {kRead}},
-      {"lpush", -3, kAdds, 1, 1, 1, 0, push<kHead>, {kWrite}, kList},
-      {"lpushx", -3, kAdds, 1, 1, 1, 0, push_if_exists<kHead>, {kWrite}},
-      {"lrange", 4, kReads, 1, 1, 1, 0, lrange, {kRead}},
-      {"lrem", 4, kRemoves, 1, 1, 1, 0, lrem, {kWrite}},
-      {"lset", 4, kAdds, 1, 1, 1, 0, lset, {kWrite}},
-      {"ltrim", 4, kRemoves, 1, 1, 1, 0, ltrim, {kWrite}},
-      {"rpop", -2, kRemoves, 1, 1, 1, 0, pop<kTail>, {kReadWrite}},
-      {"rpoplpush", 3, kMoves, 1, 2, 1, 0, rpoplpush, {kReadWrite, kWrite}, kList},
-      {"rpush", -3, kAdds, 1, 1, 1, 0, push<kTail>, {kWrite}, kList},
-      {"rpushx", -3, kAdds, 1, 1, 1, 0, push_if_exists<kTail>, {kWrite}},
-      {"zmpop", -4, kRemoves, 3, -1, 1, 0, zmpop, {kReadWrite}},
+      {"lindex", 3, kReads, kAny, 1, 1, 1, 0, lindex, {kRead}},
+      {"linsert", 5, kAdds, kAny, 1, 1, 1, 0, linsert, {kWrite}},
+      {"llen", 2, kReads, kPoint, 1, 1, 1, 0, llen, {kRead}},
+      {"lmove", 5, kMoves, kMove, 1, 2, 1, 0, lmove, {kReadWrite, kWrite}, kList},
+      {"lmpop", -4, kRemoves, kAny, 3, -1, 1, 0, lmpop, {kReadWrite}},
+      {"lpop", -2, kRemoves, kListPop, 1, 1, 1, 0, pop<kHead>, {kReadWrite}},
+      {"lpos", -3, kReads, kAny, 1, 1, 1, 0, lpos, {kRead}},
+      {"lpush", -3, kAdds, kPoint, 1, 1, 1, 0, push<kHead>, {kWrite}, kList},
+      {"lpushx", -3, kAdds, kPoint, 1, 1, 1, 0, push_if_exists<kHead>, {kWrite}},
+      {"lrange", 4, kReads, kAny, 1, 1, 1, 0, lrange, {kRead}},
+      {"lrem", 4, kRemoves, kAny, 1, 1, 1, 0, lrem, {kWrite}},
+      {"lset", 4, kAdds, kAny, 1, 1, 1, 0, lset, {kWrite}},
+      {"ltrim", 4, kRemoves, kAny, 1, 1, 1, 0, ltrim, {kWrite}},
+      {"rpop", -2, kRemoves, kListPop, 1, 1, 1, 0, pop<kTail>, {kReadWrite}},
+      {"rpoplpush", 3, kMoves, kMove, 1, 2, 1, 0, rpoplpush, {kReadWrite, kWrite}, kList},
+      {"rpush", -3, kAdds, kPoint, 1, 1, 1, 0, push<kTail>, {kWrite}, kList},
+      {"rpushx", -3, kAdds, kPoint, 1, 1, 1, 0, push_if_exists<kTail>, {kWrite}},
+      {"zmpop", -4, kRemoves, kAny, 3, -1, 1, 0, zmpop, {kReadWrite}},
   });
   for (DataCommand& command : table) command.since = ClusterVersion::k2;
   return table;

@@ -127,11 +127,12 @@ DataResult return_element(DataStore& store, const Args& args) {
 constexpr auto kTable = [] {
   using enum DataCommand::Kind;
   using enum Permission::Kind;
+  using costs::kAny;
   auto table = std::to_array<DataCommand>({
-      {"redelivery.ack", 3, kRemoves, 1, 1, 1, 0, acknowledge, {kReadWrite}},
-      {"redelivery.pop", -5, kRemoves, 4, -1, 1, 0, pop, {kReadWrite}},
-      {"redelivery.renew", 4, kRemoves, 1, 1, 1, 0, renew, {kReadWrite}},
-      {"redelivery.return", 3, kRemoves, 1, 1, 1, 0, return_element, {kReadWrite}},
+      {"redelivery.ack", 3, kRemoves, kAny, 1, 1, 1, 0, acknowledge, {kReadWrite}},
+      {"redelivery.pop", -5, kRemoves, kAny, 4, -1, 1, 0, pop, {kReadWrite}},
+      {"redelivery.renew", 4, kRemoves, kAny, 1, 1, 1, 0, renew, {kReadWrite}},
+      {"redelivery.return", 3, kRemoves, kAny, 1, 1, 1, 0, return_element, {kReadWrite}},
   });
   for (DataCommand& command : table) command.since = ClusterVersion::k3;
   return table;

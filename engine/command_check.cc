@@ -12,8 +12,7 @@ namespace capstan {
 
 bool is_batchable(const DataCommand& command) {
   return command.first_key == 1 && command.run != nullptr &&
-         (command.kind == DataCommand::Kind::kReads || command.name == "del.some" ||
-          is_short_command({{std::string(command.name), "key"}}));
+         (command.kind == DataCommand::Kind::kReads || command.cost.of_data != nullptr);
 }
 
 bool has_batch_form(int last_key, std::size_t arguments) {

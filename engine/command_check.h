@@ -14,8 +14,8 @@
 
 namespace capstan {
 
-// Whether some forms of the command can run in a batch: it only reads, or it is short
-// (engine/request_cost.h).
+// Whether some forms of the command can run in a batch: it only reads, or its cost can be
+// bounded (datatypes/command_cost.h).
 bool is_batchable(const DataCommand& command);
 // Whether a form with so many arguments names exactly one key, and has few others.
 bool has_batch_form(int last_key, std::size_t arguments);

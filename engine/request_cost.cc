@@ -1,95 +1,24 @@
 #include "engine/request_cost.h"
 
 #include <algorithm>
-#include <array>
-#include <string_view>
 #include <variant>
 
 #include "core/api/key_range.h"
 #include "core/util/overloaded.h"
-#include "datatypes/name_index.h"
+#include "datatypes/data_command.h"
 
 namespace capstan {
 namespace {
 
-constexpr std::uint64_t kReadsPerCost = 8;
+using costs::kReadsValue, costs::kReturnsValue;
+
 constexpr std::uint64_t kCostPerArgument = 512;
-constexpr std::uint64_t kReturnsValue = kRequestBytesMax;
-constexpr std::uint64_t kReadsValue = kRequestBytesMax / kReadsPerCost;
-constexpr std::uint64_t kPopsMember = 2 * kMemberBytesMax;       // it is returned and erased
-constexpr std::uint64_t kDeletesChunk = std::uint64_t{3} << 20;  // see each_row_of_some()
 // The rows of a longer key may exceed the limit for stored keys.
 constexpr std::size_t kOrdinaryKeyBytes = kKeyBytesMax / 4;
 
-// A command that touches a fixed number of rows for each argument.
-struct PointCommand {
-  std::string_view name;
-  std::uint64_t base_cost = kReadsValue;
-  bool may_scan = false;                 // a scan can first have to sort the memtable
-  std::size_t arguments_max = SIZE_MAX;  // a further argument is a count of elements
-};
-constexpr auto kPointCommands = std::to_array<PointCommand>({
-    {"append", kReturnsValue},
-    {"bounded.add", kReadsValue, true},
-    {"bounded.take", kReadsValue, true},
-    {"decr"},
-    {"decrby"},
-    {"del.some", kDeletesChunk, true},
-    {"exists"},
-    {"flag.disable", kReadsValue, true},
-    {"flag.enable", kReadsValue, true},
-    {"getdel", kReturnsValue},
-    {"getex", kReturnsValue},
-    {"hdel"},
-    {"hexists"},
-    {"hget", kReturnsValue},
-    {"hincrby"},
-    {"hincrbyfloat"},
-    {"hlen"},
-    {"hmset"},
-    {"hset"},
-    {"hsetnx"},
-    {"hstrlen"},
-    {"incr"},
-    {"incrby"},
-    {"incrbyfloat"},
-    {"llen"},
-    {"lpop", kReturnsValue, false, 2},
-    {"lpush"},
-    {"lpushx"},
-    {"max.set", kReadsValue, true},
-    {"min.set", kReadsValue, true},
-    {"persist"},
-    {"pexpire"},
-    {"pexpireat"},
-    {"pexpiretime"},
-    {"pfadd", kReadsValue, true},
-    {"pttl"},
-    {"rpop", kReturnsValue, false, 2},
-    {"rpush"},
-    {"rpushx"},
-    {"sadd"},
-    {"scard"},
-    {"set", kReturnsValue},
-    {"setrange", kReturnsValue},
-    {"sismember"},
-    {"spop", kPopsMember, true, 3},
-    {"srem"},
-    {"type"},
-    {"zadd"},
-    {"zcard"},
-    {"zincrby"},
-    {"zpopmax", kPopsMember, true, 2},
-    {"zpopmin", kPopsMember, true, 2},
-    {"zrem"},
-    {"zscore"},
-});
-static_assert(std::ranges::is_sorted(kPointCommands, {}, &PointCommand::name));
-
-const PointCommand* find_point_command(const DataRequest& request) {
-  static const NameIndex<PointCommand> index(kPointCommands);
-  const PointCommand* known = index.find(request.args[0]);
-  return known != nullptr && request.args.size() <= known->arguments_max ? known : nullptr;
+std::uint64_t data_cost(const DataCommand* command, const DataRequest& request) {
+  const bool may_be_bounded = command != nullptr && command->cost.of_data != nullptr;
+  return may_be_bounded ? command->cost.of_data(request.args) : kUnboundedCost;
 }
 
 std::uint64_t key_cost(ByteView key) {
@@ -110,20 +39,15 @@ struct OperationCost {
   std::uint64_t operator()(const DeleteRangeRequest& r) const { return worst_case_cost(r); }
   std::uint64_t operator()(const TxnRequest& r) const { return worst_case_cost(r); }
   std::uint64_t operator()(const DataRequest& r) const {
-    if (r.args.size() < 2) return kUnboundedCost;
-    const std::string_view name = r.args[0];
-    if (name == "msetnx") {
-      std::uint64_t cost = 0;
-      for (const std::string& arg : r.args) cost += 2 * arg.size();
-      for (std::size_t i = 1; i < r.args.size(); i += 2)
-        cost += kReadsValue + 3 * key_cost(r.args[i]);
-      return std::min(cost, kUnboundedCost);
-    }
-    const PointCommand* known = find_point_command(r);
-    if (known == nullptr) return kUnboundedCost;
-    std::uint64_t cost = known->base_cost + r.args.size() * key_cost(r.args[1]);
+    const DataCommand* command = command_of(r);
+    std::uint64_t cost = data_cost(command, r), row_cost = 0, rows = r.args.size();
+    if (cost >= kUnboundedCost) return kUnboundedCost;
+    command->each_key(r.args, [&](const std::string& key) {
+      row_cost = std::max(row_cost, key_cost(key));
+      ++rows;
+    });
+    cost += rows * row_cost;
     for (const std::string& arg : r.args) cost += 2 * arg.size();
-    if (name == "exists") cost += r.args.size() * kReadsValue;
     return std::min(cost, kUnboundedCost);
   }
 };
@@ -175,8 +99,9 @@ std::uint64_t worst_case_cost(const DataRequest& request) { return OperationCost
 std::uint64_t worst_case_get_cost(ByteView key) { return key_cost(key) + kReturnsValue; }
 
 bool is_short_command(const DataRequest& request) {
-  const PointCommand* known = find_point_command(request);
-  return known != nullptr && !known->may_scan && request.args.size() <= kShortArgumentsMax;
+  const DataCommand* command = command_of(request);
+  return data_cost(command, request) < kUnboundedCost && !command->cost.may_scan &&
+         request.args.size() <= kShortArgumentsMax;
 }
 
 bool is_surely_within(std::uint64_t cost, const RequestLimits& limits) {

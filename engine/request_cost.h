@@ -1,8 +1,8 @@
 // Estimates from a request alone how much of its budget (datatypes/request_budget.h) it can use.
 //
 // The estimate only selects fast paths: cheap commands share a Raft entry, and need no trial run.
-// A command that this file does not know is unbounded, which is always safe. The estimate assumes
-// that the request does not replace a collection or find an expired one.
+// The command table bounds each data command (datatypes/command_cost.h). The estimate assumes that
+// the request does not replace a collection or find an expired one.
 #pragma once
 
 #include <cstddef>
@@ -11,10 +11,9 @@
 
 #include "core/api/request.h"
 #include "core/util/limits.h"
+#include "datatypes/command_cost.h"
 
 namespace capstan {
-
-inline constexpr std::uint64_t kUnboundedCost = std::uint64_t{1} << 40;
 
 // An upper bound on the bytes written plus the bytes returned, and on an eighth of the bytes read.
 // At least kUnboundedCost if the stored data decides.

@@ -44,7 +44,8 @@ BatchEffect BatchRun::run(const BorrowedCommand& command, const DataRequest& dat
             requests.try_command(*command.data, data, done_, results);
       break;
   }
-  CAPSTAN_ASSERT(done_.wants.empty());  // the commands on bounded counters are not short
+  for (const Want& want : done_.wants) state_.shares.want(want);
+  done_.wants.clear();
   if (!std::exchange(done_.wrote, false))
     return ran ? BatchEffect::kUnchanged : BatchEffect::kDeclined;
   CAPSTAN_ASSERT(ran);

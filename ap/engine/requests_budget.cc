@@ -186,7 +186,9 @@ bool Requests::try_command(const DataCommand& command, const DataRequest& reques
     return BatchRead(*store, scans ? std::optional(Space::kCell) : std::nullopt, results)
         .run(request, limits_.at(replica_.cluster_version()), is_short);
   }
-  if (!is_surely_within(worst_case_cost(request), limits_) || is_busy() ||
+  // A removal scans only a collection, for which rows need a trial.
+  const bool may_scan = command.cost.may_scan && command.adds() && rules_->rows() != nullptr;
+  if (may_scan || !is_surely_within(worst_case_cost(request), limits_) || is_busy() ||
       rows_need_trial(&request)) {
     return false;
   }

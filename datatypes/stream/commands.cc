@@ -16,11 +16,12 @@ DataResult in_cp_mode(DataStore& store, const Args& args) {
 // With a step of 2, keys and IDs alternate to the end.
 template <auto kRun>
 constexpr DataCommand row(std::string_view name, int arity, DataCommand::Kind kind,
-                          Permission::Kind access, int key = 1, int step = 1) {
+                          CommandCost cost, Permission::Kind access, int key = 1, int step = 1) {
   const bool creates = kind == DataCommand::Kind::kAdds;
   return {.name = name,
           .arity = arity,
           .kind = kind,
+          .cost = cost,
           .first_key = key,
           .last_key = step == 1 ? key : -1,
           .key_step = step,
@@ -37,22 +38,23 @@ constexpr DataCommand row(std::string_view name, int arity, DataCommand::Kind ki
 std::span<const DataCommand> commands() {
   using enum DataCommand::Kind;
   using enum Permission::Kind;
+  using costs::kAny, costs::kPoint;
   static constexpr std::array kTable{
-      row<xack>("xack", -4, kRemoves, kWrite),
-      row<xadd>("xadd", -5, kAdds, kWrite),
-      row<xautoclaim>("xautoclaim", -6, kRemoves, kReadWrite),
-      row<xclaim>("xclaim", -6, kRemoves, kReadWrite),
-      row<xdel>("xdel", -3, kRemoves, kWrite),
-      row<xgroup>("xgroup", -4, kAdds, kWrite, 2),
-      row<xinfo>("xinfo", -4, kReads, kRead, 2),
-      row<xlen>("xlen", 2, kReads, kRead),
-      row<xpending>("xpending", -4, kReads, kRead),
-      row<xrange>("xrange", -4, kReads, kRead),
-      row<xread>("xread", -4, kReads, kRead, 2, 2),
-      row<xreadgroup>("xreadgroup", -7, kRemoves, kReadWrite, 5, 2),
-      row<xrange>("xrevrange", -4, kReads, kRead),
-      row<xsetid>("xsetid", -3, kAdds, kWrite),
-      row<xtrim>("xtrim", -4, kRemoves, kWrite),
+      row<xack>("xack", -4, kRemoves, kPoint, kWrite),
+      row<xadd>("xadd", -5, kAdds, {cost_of_xadd, true}, kWrite),
+      row<xautoclaim>("xautoclaim", -6, kRemoves, kAny, kReadWrite),
+      row<xclaim>("xclaim", -6, kRemoves, kAny, kReadWrite),
+      row<xdel>("xdel", -3, kRemoves, kPoint, kWrite),
+      row<xgroup>("xgroup", -4, kAdds, kAny, kWrite, 2),
+      row<xinfo>("xinfo", -4, kReads, kAny, kRead, 2),
+      row<xlen>("xlen", 2, kReads, kPoint, kRead),
+      row<xpending>("xpending", -4, kReads, kAny, kRead),
+      row<xrange>("xrange", -4, kReads, kAny, kRead),
+      row<xread>("xread", -4, kReads, kAny, kRead, 2, 2),
+      row<xreadgroup>("xreadgroup", -7, kRemoves, kAny, kReadWrite, 5, 2),
+      row<xrange>("xrevrange", -4, kReads, kAny, kRead),
+      row<xsetid>("xsetid", -3, kAdds, kAny, kWrite),
+      row<xtrim>("xtrim", -4, kRemoves, kAny, kWrite),
   };
   return kTable;
 }

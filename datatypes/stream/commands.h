@@ -20,6 +20,7 @@ using data::Args;
 
 // entry_commands.cc
 DataResult xadd(DataStore& store, const Args& args);
+std::uint64_t cost_of_xadd(const Args& args);
 DataResult xdel(DataStore& store, const Args& args);
 DataResult xlen(DataStore& store, const Args& args);
 DataResult xrange(DataStore& store, const Args& args);

@@ -119,6 +119,16 @@ DataResult xadd(DataStore& store, const Args& args) {
   return {id->text()};
 }
 
+// Without LIMIT, approximate trimming erases at most 10,000 rows, whose names repeat the key.
+std::uint64_t cost_of_xadd(const Args& args) {
+  constexpr std::size_t kChunkKeyBytesMax = 64;
+  const Parsed<Trimming> options = parse_trimming(args, true);
+  if (!options || !options->any()) return costs::kReadsValue;
+  const bool is_chunk =
+      options->approximate && !options->limit && args[1].size() <= kChunkKeyBytesMax;
+  return is_chunk ? costs::kDeletesChunk : kUnboundedCost;
+}
+
 DataResult xtrim(DataStore& store, const Args& args) {
   const Parsed<Trimming> options = parse_trimming(args, false);
   if (!options) return options.error();
