@@ -130,13 +130,12 @@ void forget_moments(DataStore& store, const KeyBounds& bounds) {
   for (const std::string& row : rows) store.erase(row);
 }
 
-bool counts_time(const DataRequest& request) {
+bool counts_time(std::string_view command) {
   constexpr std::string_view kCommands[] = {
       "end", "getex", "pexpire",    "pexpireat", "pexpiretime", "script.read", "script.run",
       "set", "xadd",  "xautoclaim", "xclaim",    "xgroup",      "xreadgroup"};
-  if (request.args.empty()) return false;
-  return request.args[0].starts_with("redelivery.") ||
-         std::ranges::find(kCommands, request.args[0]) != std::end(kCommands);
+  return command.starts_with("redelivery.") ||
+         std::ranges::find(kCommands, command) != std::end(kCommands);
 }
 
 // Others have been told since that a key is gone, so what is left of one may go later.

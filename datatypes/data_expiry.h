@@ -33,7 +33,10 @@ void forget_moments(DataStore& store, const KeyBounds& bounds);
 // It ends when it did before.
 void put_keeping_moment(DataStore& store, const std::string& key, std::string value);
 // Does what it does depend on the time?
-bool counts_time(const DataRequest& request);
+bool counts_time(std::string_view command);
+inline bool counts_time(const DataRequest& request) {
+  return !request.args.empty() && counts_time(request.args[0]);
+}
 
 DataResult end(DataStore& store, const Args& args);
 DataResult getex(DataStore& store, const Args& args);

@@ -4,9 +4,13 @@
 //
 // The node runs a prefix of the batch, and never delays or refuses a command in it. The protocol
 // submits the first remaining command as a Request. A command has the same result in both forms.
+//
+// A prefix of CP writes is one proposal. Its commands get their results together.
 #pragma once
 
 #include <cstdint>
+#include <functional>
+#include <memory>
 #include <optional>
 #include <span>
 
@@ -26,7 +30,17 @@ struct BorrowedCommand {
   ByteView key() const { return args[1]; }
 };
 
+// A proposed command counts as kWrote.
 enum class BatchEffect : std::uint8_t { kDeclined, kUnchanged, kWrote };
+
+struct ProposedResult {
+  DataResult value = {};                // empty for a put
+  Revision revision = {};               // of the store after the command
+  std::unique_ptr<Reply> failure = {};  // set if the outcome is `failed` or `unknown`
+};
+// `reply` has no body, and applies to the commands without a failure. The commands have consecutive
+// write IDs, and `reply` has the last.
+using ProposalAnswer = std::move_only_function<void(Reply&& reply, std::span<ProposedResult>)>;
 
 class CommandBatch {
  public:
@@ -35,9 +49,11 @@ class CommandBatch {
   // The levels that the client has set for all commands.
   virtual Consistency consistency() const { return {}; }
   // Set if a linearizable read has succeeded on this node that began after all commands had
-  // arrived. It is the monotonic time of that beginning. CP mode runs only the reads of such a
-  // batch.
+  // arrived. It is the monotonic time of that beginning. CP mode runs no reads without it.
   virtual std::optional<Micros> confirmed_at() const { return std::nullopt; }
+  virtual bool begins_with_write() const = 0;
+  // As in Request.
+  virtual bool follows_write() const = 0;
 
   // Returns the first command without a result, or null at the end of the batch.
   virtual const BorrowedCommand* next() = 0;
@@ -55,6 +71,10 @@ class CommandBatch {
   // that did not write. The returned answer is null unless a command wrote. It gets the outcome of
   // all those commands, with the ID of the last write.
   virtual Answer finish(const Reply& reply) = 0;
+
+  // These replace the functions above for CP writes. The first passes over the command.
+  virtual void defer_result() = 0;
+  virtual ProposalAnswer finish_proposal() = 0;
 };
 
 }  // namespace capstan

@@ -78,32 +78,30 @@ std::size_t prefetch_keys(const Mvcc& mvcc, Reader commands) {
   for (; count < keys.size() && commands.ok() && !commands.done(); ++count) {
     keys[count] = first_key_of(commands.bytes());
   }
-  if (count < 2) return count;
-  const std::span rows = std::span(keys).first(count);
-  mvcc.table().expect(Space::kNow, rows);
-  if (!mvcc.moments().any()) return count;
-  const ByteView prefix = expiry_set();
-  std::string names;
-  for (const ByteView key : rows) append_all(names, prefix, key);
-  for (ByteView rest = names; ByteView & row : rows) {
-    row = rest.substr(0, prefix.size() + row.size());
-    rest.remove_prefix(row.size());
-  }
-  mvcc.table().expect(Space::kNow, rows);
+  mvcc.expect(std::span(keys).first(count));
   return count;
 }
 
 // The disk can read the rows of an entry while the entry waits for its commit.
 void load_rows_of(const Table& table, const Entry& entry) {
   if (entry.kind != EntryKind::kCommands || entry.bytes() == 0) return;
-  for (Reader in(*entry.data); in.ok() && !in.done();) {
-    const std::optional<Command> command = decode_command(in.bytes());
-    if (!command) return;
+  const auto load = [&table](const Command& command) {
     RowLoader loader(table, value_key_of);
     const Overloaded add{[&](const PutView& put) { loader.add_key(put.key, put.prev_kv); },
                          [&](const DeleteRangeRequest& erase) { loader.add(erase); },
                          [&](const TxnRequest& txn) { loader.add(txn); }, [](const auto&) {}};
-    std::visit(add, command->body);
+    std::visit(add, command.body);
+  };
+  WriteBatchReader writes;
+  for (Reader in(*entry.data); in.ok() && !in.done();) {
+    const std::optional<Command> command = decode_command(in.bytes());
+    if (!command) return;
+    if (!std::holds_alternative<WriteBatch>(command->body)) {
+      load(*command);
+      continue;
+    }
+    writes.begin(*command);
+    while (const Command* write = writes.next()) load(*write);
   }
 }
 

@@ -115,6 +115,7 @@ class Engine final : public capstan::Engine {
 
  private:
   friend class BatchReads;
+  friend class BatchWrites;
   struct State;
   std::unique_ptr<State> state_;
 };

@@ -2,6 +2,7 @@
 #include <algorithm>
 #include <cstddef>
 #include <cstdint>
+#include <memory>
 #include <optional>
 #include <string>
 #include <string_view>
@@ -258,11 +259,7 @@ void Engine::State::answer_write(Applied&& applied, Index index) {
   stalls.on_own_write_applied();
   std::optional<Proposals::Write> write = proposals.take_applied(applied.id.sequence.value);
   if (!write) return;
-  if (std::optional<Refusal>& no = applied.refusal) {
-    if (no->reason == Reason::kNoSpace) no = alarm_refusal(AlarmType::kNoSpace);
-    if (no->reason == Reason::kCorrupt) no = alarm_refusal(AlarmType::kCorrupt);
-    return write->answer(ctx.refusal(*std::move(no)));
-  }
+  if (applied.refusal) return write->answer(refused_by_log(*std::move(applied.refusal)));
   Reply out = ctx.reply();
   out.header.revision = applied.revision;
   out.write_id = applied.first ? applied.first : applied.id;
@@ -284,9 +281,33 @@ void Engine::State::answer_write(Applied&& applied, Index index) {
     for (const auto& [member, progress] : raft.progress()) have += progress.match >= index;
     out.replicas_have = std::max(out.replicas_have, have);
   }
+  if (write->batch_answer) return answer_batch(*write, std::move(out), applied.writes);
   if (!write->options.physical) return write->answer(std::move(out));
   compactor.hold(write->options.physical,
                  {std::move(write->answer), std::move(out), write->since, write->client_deadline});
+}
+
+void Engine::State::answer_batch(Proposals::Write& batch, Reply&& reply,
+                                 std::span<AppliedWrite> writes) {
+  CAPSTAN_ASSERT(writes.size() == batch.size);
+  std::vector<ProposedResult> results;
+  results.reserve(writes.size());
+  for (AppliedWrite& write : writes) {
+    budget.count_result(write.value);
+    results.push_back({std::move(write.value), write.revision});
+    if (write.refusal) {
+      results.back().failure = std::make_unique<Reply>(refused_by_log(*std::move(write.refusal)));
+    }
+  }
+  reply.write_id.sequence.value += batch.size - 1;
+  batch.batch_answer(std::move(reply), results);
+}
+
+// The state machine does not know the names of the members that have an alarm.
+Reply Engine::State::refused_by_log(Refusal why) const {
+  if (why.reason == Reason::kNoSpace) why = alarm_refusal(AlarmType::kNoSpace);
+  if (why.reason == Reason::kCorrupt) why = alarm_refusal(AlarmType::kCorrupt);
+  return ctx.refusal(std::move(why));
 }
 
 void Engine::State::answer_member_change(const Config& applied) {

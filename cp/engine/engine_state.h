@@ -85,6 +85,8 @@ struct Engine::State {
                                      std::string_view invalid, Who& who);
   std::optional<Refusal> check_linearizable_read() const;
   void answer_write(Applied&& applied, Index index);
+  void answer_batch(Proposals::Write& batch, Reply&& reply, std::span<AppliedWrite> writes);
+  Reply refused_by_log(Refusal why) const;
   void answer_member_change(const Config& applied);
   std::string alarm_text(const MemberAlarm& alarm) const;
   Refusal alarm_refusal(AlarmType type) const;

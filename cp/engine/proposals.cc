@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <iterator>
+#include <memory>
 #include <utility>
 #include <variant>
 
@@ -16,16 +17,24 @@ namespace {
 
 // More writes than complete in a second would only wait. A burst of this size is no overload yet.
 constexpr std::size_t kWriteBurst = std::size_t{16} * 1024;
-// An entry is applied without a pause, so it may cost no more than one large request.
-constexpr std::uint64_t kEntryCostMax = RequestLimits().write_bytes;
+
+// `reply_for` takes the sequence of a write. Each write of a batch gets a reply of its own.
+void answer_failure(std::uint64_t first, Proposals::Write& write, const auto& reply_for) {
+  if (!write.batch_answer) return write.answer(reply_for(first));
+  std::vector<ProposedResult> results(write.size);
+  for (ProposedResult& result : results) {
+    result.failure = std::make_unique<Reply>(reply_for(first++));
+  }
+  write.batch_answer(Reply(*results.back().failure), results);
+}
 
 }  // namespace
 
 std::optional<Refusal> Proposals::add(Request& request, const Who& who, const Options& options,
                                       Answer& answer) {
-  if (writes_.size() >= std::max(kWriteBurst, applied_per_second_)) {
-    return safe_to_retry(Reason::kOverloaded, std::to_string(writes_.size()) +
-                                                  " writes are pending on " + ctx_.config.name +
+  if (!has_room()) {
+    return safe_to_retry(Reason::kOverloaded, std::to_string(size_) + " writes are pending on " +
+                                                  ctx_.config.name +
                                                   ", more than it can process in a second.");
   }
   if (tells_life(request.body)) leases_.require_time();
@@ -42,9 +51,54 @@ std::optional<Refusal> Proposals::add(Request& request, const Who& who, const Op
   write.answer = std::move(answer);
   write.until_decided =
       request.timeout == kUntilDecided && !Mutants::on(Mutant::kUndecidedTimesOut);
-  writes_.emplace_hint(writes_.end(), last_sequence_, std::move(write));
-  queue_.push_back(last_sequence_);
+  enqueue(std::move(write));
   return std::nullopt;
+}
+
+void Proposals::add_batch(const WriteBatch& batch, const std::optional<Principal>& who,
+                          std::uint64_t cost, ProposalAnswer answer) {
+  CAPSTAN_ASSERT(ctx_.config.cluster_version() >= ClusterVersion::k5 && cost <= kEntryCostMax);
+  const Keyspaces& keyspaces = ctx_.machine.keyspaces();
+  const Command command{.id = {ctx_.actor, {last_sequence_ + 1}},
+                        .request_id = {},
+                        .who = who,
+                        .knows = keyspaces.last_epoch(),
+                        .limits = client_limits(),
+                        .body = batch,
+                        .checks_initial_rules = keyspaces.checks_initial_rules()};
+  if (tells_life(command.body)) leases_.require_time();
+  last_sequence_ += batch.size;
+  Options options;
+  options.adds_data = batch.adds_data;
+  enqueue({.command = encode_batch(command),
+           .answer = {},
+           .options = options,
+           .cost = cost,
+           .since = ctx_.now.monotonic,
+           .deadline = ctx_.now.monotonic + kRequestTimeout,
+           .size = batch.size,
+           .batch_answer = std::move(answer)});
+}
+
+bool Proposals::has_room() const { return size_ < std::max(kWriteBurst, applied_per_second_); }
+
+// The write has the last sequences that were drawn.
+void Proposals::enqueue(Write&& write) {
+  const std::uint64_t first = last_sequence_ + 1 - write.size;
+  size_ += write.size;
+  writes_.emplace_hint(writes_.end(), first, std::move(write));
+  queue_.push_back(first);
+}
+
+Proposals::Write Proposals::take(Writes::iterator at) {
+  size_ -= at->second.size;
+  return std::move(writes_.extract(at).mapped());
+}
+
+RequestLimits Proposals::client_limits() const {
+  RequestLimits limits = ctx_.config.request_limits.at(ctx_.config.cluster_version());
+  limits.input = ctx_.config.input_limits.at_least_default();
+  return limits;
 }
 
 // Draws the next sequence.
@@ -56,9 +110,9 @@ std::optional<Refusal> Proposals::encode(Request& request, const Who& who, Write
   const InputLimits input =
       is_version_2 ? ctx_.config.input_limits.at_least_default() : InputLimits();
   if (write.options.has_budget && is_version_2) {
-    limits = (request.caller.node_itself ? RequestLimits() : configured).at(version);
+    limits = request.caller.node_itself ? RequestLimits().at(version) : client_limits();
     // The leader returns pending list elements that another node has accepted.
-    limits->input = request.caller.node_itself ? kInputLimitsMax : input;
+    if (request.caller.node_itself) limits->input = kInputLimitsMax;
   }
   ++last_sequence_;
   std::optional<std::vector<KeyRange>> channels;
@@ -106,8 +160,7 @@ std::optional<Refusal> Proposals::encode(Request& request, const Who& who, Write
 bool Proposals::needs_wall_time(const ForwardInbox& inbox) const {
   const auto needs_time = [](const std::string& bytes) {
     const std::optional<Command> command = decode_command(bytes);
-    const auto* txn = command ? std::get_if<TxnRequest>(&command->body) : nullptr;
-    return txn != nullptr && counts_time(*txn);
+    return command && body_counts_time(command->body);
   };
   return std::ranges::any_of(inbox.accepted(), needs_time, &ForwardInbox::Forwarded::command) ||
          std::ranges::any_of(queue_, [&](std::uint64_t sequence) {
@@ -326,7 +379,7 @@ void Proposals::on_forward_refused(const ForwardRefused& refused) {
     if (refused.reason == Reason::kNotLeader) {  // it is transferring leadership
       requeue(*at);
     } else {
-      finish(at, ctx_.refusal({refused.reason, refused.detail}));
+      refuse(at, {refused.reason, refused.detail});
     }
   }
   std::ranges::sort(queue_);
@@ -339,16 +392,16 @@ void Proposals::reject(std::uint64_t sequence, const Refusal& why) {
     at->second.offered = {};
     queue_.insert(std::ranges::upper_bound(queue_, sequence), sequence);
   } else {
-    finish(at, ctx_.refusal(why));
+    refuse(at, why);
   }
 }
 
 std::optional<Proposals::Write> Proposals::take_applied(std::uint64_t sequence) {
-  ++applied_since_scan_;
+  const auto at = writes_.find(sequence);
+  applied_since_scan_ += at != writes_.end() ? at->second.size : 1;
   if (sequence >= timed_out_in_transit_) timed_out_in_transit_ = 0;
-  const auto node = writes_.extract(sequence);
-  if (!node) return std::nullopt;
-  return std::move(node.mapped());
+  if (at == writes_.end()) return std::nullopt;
+  return take(at);
 }
 
 std::optional<Proposals::Write> Proposals::take_applied(const Config& config) {
@@ -356,7 +409,7 @@ std::optional<Proposals::Write> Proposals::take_applied(const Config& config) {
   if (config.asked.actor != ctx_.actor || at == writes_.end() || !at->second.options.member) {
     return std::nullopt;
   }
-  if (!config.joint()) return std::move(writes_.extract(at).mapped());
+  if (!config.joint()) return take(at);
   at->second.joint = true;
   return std::nullopt;
 }
@@ -400,11 +453,11 @@ void Proposals::tick() {
       }
       write.overdue = true;
       const Reason reason = late ? Reason::kTimeout : Reason::kLeaderLost;
-      at = write.until_decided ? std::next(at) : finish(at, unknown(*at, reason));
+      at = write.until_decided ? std::next(at) : give_up(at, reason);
     } else if (!write.offered &&
                (late || quorum_.lost() || quorum_.gives_up_on_leader(write.since))) {
       const Reason reason = late ? Reason::kTimeout : Reason::kNoLeader;
-      at = finish(at, ctx_.refusal(quorum_.refusal(kNotApplied, reason)));
+      at = refuse(at, quorum_.refusal(kNotApplied, reason));
     } else {
       ++at;
     }
@@ -415,34 +468,46 @@ void Proposals::tick() {
 void Proposals::fail_all(Reason unknown_because, const Refusal& refusal) {
   queue_.clear();
   forwards_.clear();
+  size_ = 0;
   for (auto& each : std::exchange(writes_, {})) {
-    each.second.answer(each.second.offered ? unknown(each, unknown_because)
-                                           : ctx_.refusal(refusal));
+    Write& write = each.second;
+    answer_failure(each.first, write, [&](std::uint64_t sequence) {
+      return write.offered ? unknown(sequence, write.since, unknown_because)
+                           : ctx_.refusal(refusal);
+    });
   }
 }
 
 void Proposals::on_installed() {
   timed_out_in_transit_ = 0;
   for (auto at = writes_.begin(); at != writes_.end();) {
-    at = at->second.offered ? finish(at, unknown(*at, Reason::kLeaderLost)) : std::next(at);
+    at = at->second.offered ? give_up(at, Reason::kLeaderLost) : std::next(at);
   }
 }
 
-Proposals::Writes::iterator Proposals::finish(Writes::iterator at, Reply reply) {
-  Answer answer = std::move(at->second.answer);
-  at = writes_.erase(at);
-  answer(std::move(reply));
+Proposals::Writes::iterator Proposals::refuse(Writes::iterator at, const Refusal& why) {
+  const std::uint64_t first = at->first;
+  Write write = take(at++);
+  answer_failure(first, write, [&](std::uint64_t) { return ctx_.refusal(why); });
   return at;
 }
 
-Reply Proposals::unknown(const Writes::value_type& write, Reason reason) const {
+Proposals::Writes::iterator Proposals::give_up(Writes::iterator at, Reason reason) {
+  const std::uint64_t first = at->first;
+  Write write = take(at++);
+  answer_failure(first, write,
+                 [&](std::uint64_t sequence) { return unknown(sequence, write.since, reason); });
+  return at;
+}
+
+Reply Proposals::unknown(std::uint64_t sequence, Micros since, Reason reason) const {
   Reply out = ctx_.reply();
   out.outcome = Outcome::kUnknown;
   out.reason = reason;
-  out.write_id = {ctx_.actor, {write.first}};
+  out.write_id = {ctx_.actor, {sequence}};
   const std::string id = to_text(out.write_id, ctx_.config.name);
   out.detail = "unknown: no majority confirmed " + id + " within " +
-               seconds_text(ctx_.since(write.second.since)) +
+               seconds_text(ctx_.since(since)) +
                "; it may still be applied. Check with: capstan outcome " + id;
   return out;
 }

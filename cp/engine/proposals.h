@@ -7,6 +7,8 @@
 // A write is offered in at most one term at a time, always under the same id. A queued write that
 // fails is refused. An offered write that fails is `unknown`, unless the leader refuses it. Every
 // write is answered once, and leaves this class first because an answer may add the next write.
+//
+// A batch (cp/state/write_batch.h) is one Write with consecutive ids, and is known by the first.
 #pragma once
 
 #include <cstddef>
@@ -16,6 +18,7 @@
 #include <string>
 #include <vector>
 
+#include "core/api/command_batch.h"
 #include "cp/engine/context.h"
 #include "cp/engine/forward_inbox.h"
 #include "cp/engine/lease_clock.h"
@@ -28,6 +31,9 @@ namespace capstan::cp {
 
 class Proposals {
  public:
+  // An entry is applied without a checkpoint, so it may cost no more than one large request.
+  static constexpr std::uint64_t kEntryCostMax = RequestLimits().write_bytes;
+
   // The properties of a write that depend on its request type.
   struct Options {
     bool adds_data = false;
@@ -43,11 +49,13 @@ class Proposals {
     std::uint64_t cost = 0;  // engine/request_cost.h
     Micros since = 0;
     Micros deadline = 0;
-    Micros client_deadline = 0;  // not capped by the server; 0: none
-    Term offered = {};           // 0: queued
-    bool joint = false;          // its joint configuration is applied, so it will complete
-    bool until_decided = false;  // engine/write_timeout.h
-    bool overdue = false;        // it would otherwise have been answered as `unknown`
+    Micros client_deadline = 0;        // not capped by the server; 0: none
+    Term offered = {};                 // 0: queued
+    bool joint = false;                // its joint configuration is applied, so it will complete
+    bool until_decided = false;        // engine/write_timeout.h
+    bool overdue = false;              // it would otherwise have been answered as `unknown`
+    std::size_t size = 1;              // the number of its ids
+    ProposalAnswer batch_answer = {};  // replaces `answer`
 
     // Overdue writes and membership changes can take arbitrarily long, so nothing waits for them.
     bool is_awaited() const { return !overdue && !options.member; }
@@ -60,7 +68,12 @@ class Proposals {
   // Takes `answer` unless it returns a refusal. It rewrites the script calls of `request`.
   std::optional<Refusal> add(Request& request, const Who& who, const Options& options,
                              Answer& answer);
-  std::size_t size() const { return writes_.size(); }
+  // Requires has_room() before the caller began the batch.
+  void add_batch(const WriteBatch& batch, const std::optional<Principal>& who, std::uint64_t cost,
+                 ProposalAnswer answer);
+  bool has_room() const;
+  // Counts each write of a batch.
+  std::size_t size() const { return size_; }
   std::uint64_t last_sequence() const { return last_sequence_; }
   // Whether a write up to `sequence` is unanswered and awaited.
   bool has_pending_until(std::uint64_t sequence) const;
@@ -114,8 +127,13 @@ class Proposals {
   std::vector<std::uint64_t> take_queue();
   std::vector<std::uint64_t> take_forwardable();
   void requeue(Writes::value_type& write);
-  Writes::iterator finish(Writes::iterator at, Reply reply);
-  Reply unknown(const Writes::value_type& write, Reason reason) const;
+  RequestLimits client_limits() const;
+  void enqueue(Write&& write);
+  Write take(Writes::iterator at);
+  // These answer the write, and return the next one.
+  Writes::iterator refuse(Writes::iterator at, const Refusal& why);
+  Writes::iterator give_up(Writes::iterator at, Reason reason);
+  Reply unknown(std::uint64_t sequence, Micros since, Reason reason) const;
 
   const Context& ctx_;
   const QuorumMonitor& quorum_;
@@ -125,6 +143,7 @@ class Proposals {
   std::uint64_t ordered_until_ = 0;
   std::uint64_t timed_out_in_transit_ = 0;  // the last such write, until it is decided or lost
   Writes writes_;
+  std::size_t size_ = 0;  // the sum of their sizes
   ScriptSender scripts_{ctx_.machine.scripts(),
                         [this](std::uint64_t sequence) { return writes_.contains(sequence); }};
   std::vector<std::uint64_t> queue_;  // ascending; may name writes that have been answered

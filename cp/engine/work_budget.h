@@ -22,6 +22,7 @@ class WorkBudget {
   WorkBudget(const Table& table, const RequestLimits& limits) : table_(table), limits_(limits) {}
 
   void count_reply(const Reply& reply) { reply_bytes_ += result_bytes(reply.body); }
+  void count_result(const DataResult& result) { reply_bytes_ += result_bytes(result); }
   Mark mark() const { return {table_.work(), table_.bytes(), reply_bytes_}; }
   bool spent_since(const Mark& mark) const {
     constexpr std::uint64_t kShare = 4;

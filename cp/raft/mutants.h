@@ -112,6 +112,10 @@ enum class Mutant {
   kOldHelloFounds = 150,             // a cluster forms with a member that is no longer connected
   kDroppedKeyspaceWritable = 151,    // the log of an AP cluster takes keys after the last drop
   kOutdatedOrphanMerges = 152,       // an orphan revives a removed key, without its TTL
+  kBatchSharesId = 153,              // only the first write of a batch counts as applied
+  kBatchIgnoresEpoch = 154,          // a batch applies to keys that have left the log and returned
+  kBatchOvertakes = 155,             // a batch runs before an earlier one that the link has dropped
+  kBatchWithoutTime = 156,           // a TTL in a batch counts from a stale time
 };
 
 struct Mutants {

@@ -12,6 +12,8 @@ class CommandCheck : public AccessCheck {
   Denied operator()(const PutView& r) const { return put(r.key, r.prev_kv, r.lease); }
   Denied operator()(const LeaseTime&) const { return std::nullopt; }
   Denied operator()(const LayoutUpgrade&) const { return std::nullopt; }
+  // The state machine checks each of its writes.
+  Denied operator()(const WriteBatch&) const { return std::nullopt; }
   Denied operator()(const WallTime&) const { return std::nullopt; }
   Denied operator()(const LeaseExpiry&) const { return std::nullopt; }
 };

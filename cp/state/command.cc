@@ -18,6 +18,8 @@
 // - It also raises the longest list of an ordered transaction from 65,536 to 250,000.
 // - Cluster version 5 adds the formats 5 and 6. They have the fields of 3 and 4, and set
 //   Command::checks_initial_rules.
+// - It also adds kind 27, a batch: b writes (cp/state/write_batch.h). A batch has limits, no
+//   request ID, and the write ID of its first write.
 // - An auth secret is a libsodium password hash, or the 32-byte token key for action 0 (enable).
 // - A member change (kind 13) is only forwarded to the leader, which appends a configuration
 //   (cp/raft/config.cc) instead. That lists the last 1,000 removals in order.
@@ -31,6 +33,7 @@
 #include "core/util/fields.h"
 #include "core/util/limits.h"
 #include "cp/state/keyspace_parts.h"
+#include "cp/state/write_batch.h"
 #include "datatypes/data_command.h"
 #include "datatypes/script_call.h"
 #include "engine/request_check.h"
@@ -72,6 +75,7 @@ enum class Kind : std::uint8_t {
   kLastReserved = kWithOwnLimits,
   kLayoutUpgrade = 23,
   kSharedScriptCall = 26,
+  kWriteBatch = 27,
 };
 
 // The stored kind of each type of CommandBody and RequestOp. A type without one does not compile.
@@ -101,6 +105,7 @@ constexpr std::tuple kKinds{
     StoredAs<KeyspaceStep>{Kind::kKeyspaceStep},
     StoredAs<WallTime>{Kind::kWallTime},
     StoredAs<LayoutUpgrade>{Kind::kLayoutUpgrade},
+    StoredAs<WriteBatch>{Kind::kWriteBatch},
 };
 template <class T>
 constexpr Kind kKindOf = std::get<StoredAs<T>>(kKinds).kind;
@@ -139,6 +144,11 @@ void fields(auto io, Like<DataRequest> auto& data) {
   if constexpr (decltype(io)::kReads) data.args.reserve(8);
   io.list(data.args, kAsBytes);
   if constexpr (decltype(io)::kReads) io.require(command_of(data) != nullptr);
+}
+
+void fields(auto io, Like<WriteBatch> auto& batch) {
+  io.bytes(batch.writes);
+  if constexpr (decltype(io)::kReads) io.require(describe_writes(batch));
 }
 
 void fields(auto io, Like<SharedScript> auto& script) {
@@ -369,6 +379,19 @@ std::string encode_command(const WriteId& id, ByteView request_id, const Request
   return out;
 }
 
+std::string encode_batch(const Command& command) {
+  CAPSTAN_ASSERT(command.limits && command.request_id.empty());
+  const auto& batch = std::get<WriteBatch>(command.body);
+  std::string out;
+  out.reserve(64 + batch.writes.size());
+  bool checks_initial_rules = command.checks_initial_rules;
+  head_fields(Fields(out), command.id, command.request_id, command.who, command.knows,
+              checks_initial_rules);
+  put_limits(out, *command.limits, std::nullopt);
+  write_body(Fields(out), batch);
+  return out;
+}
+
 std::string encode_command(const LeaseTime& time) { return encode_leader_command(time); }
 std::string encode_command(const WallTime& time) { return encode_leader_command(time); }
 std::string encode_command(const LeaseExpiry& expiry) { return encode_leader_command(expiry); }
@@ -380,6 +403,9 @@ std::optional<Command> decode_command(ByteView bytes) {
   const Kind kind = read_command_head(in, command);
   read_body(Fields(in), kind, command.body, 0);
   if (!in.done()) return std::nullopt;
+  if (kind == Kind::kWriteBatch && (!command.limits || !command.request_id.empty())) {
+    return std::nullopt;
+  }
   const auto* txn = std::get_if<TxnRequest>(&command.body);
   const std::size_t most = command.limits ? command.limits->input.txn_ops : kTxnOpsMax;
   if (txn != nullptr && has_more_operations(*txn, most)) return std::nullopt;
@@ -391,6 +417,10 @@ ByteView first_key_of(ByteView bytes) {
   Command command;
   const Kind kind = read_command_head(in, command);
   if (kind == Kind::kPut) return in.bytes();
+  if (ByteView key; kind == Kind::kWriteBatch) {
+    keys_of_writes(in.bytes(), {&key, 1});
+    return key;
+  }
   if (kind != Kind::kTxnInOrder || in.varint() != 0) return {};  // the comparisons
   in.varint();
   if (static_cast<Kind>(in.u8()) != Kind::kData || in.varint() < 2) return {};
@@ -411,7 +441,7 @@ bool may_be_suspended(ByteView bytes) {
   Command command;
   const Kind kind = read_command_head(in, command);
   return kind == Kind::kTxn || kind == Kind::kTxnInOrder || kind == Kind::kDelete ||
-         kind == Kind::kLeaseRevoke || kind == Kind::kLeaseExpiry;
+         kind == Kind::kWriteBatch || kind == Kind::kLeaseRevoke || kind == Kind::kLeaseExpiry;
 }
 
 bool is_version_1_kind(ByteView bytes) {

@@ -17,6 +17,7 @@
 #include "core/util/overloaded.h"
 #include "core/util/time.h"
 #include "core/util/types.h"
+#include "cp/raft/mutants.h"
 #include "engine/auth.h"
 
 namespace capstan::cp {
@@ -52,6 +53,13 @@ inline constexpr Micros kWallTimeMax = Micros{1} << 60;
 // Starts the row layout of cluster version 4 (cp/state/now_row.h). A repetition has no effect.
 struct LayoutUpgrade {};
 
+// See cp/state/write_batch.h. Only `writes` is stored. Requires cluster version 5.
+struct WriteBatch {
+  ByteView writes;
+  std::size_t size = 0;
+  bool adds_data = false, counts_time = false;  // for any of the writes
+};
+
 // Appends to the variant `Body` each request type that CP logs and that `Body` lacks.
 template <class Body, class Requests>
 struct WithLoggedRequests {
@@ -72,7 +80,7 @@ using CommandBody = WithLoggedRequests<
     std::variant<PutView, DeleteRangeRequest, TxnRequest, CompactRequest, LeaseGrantRequest,
                  LeaseRevokeRequest, LeaseKeepAliveRequest, LeaseTime, LeaseExpiry, AlarmRequest,
                  MemberChangeRequest, AuthRequest, OutcomeRequest, KeyspaceRequest, KeyspaceStep,
-                 WallTime, LayoutUpgrade>,
+                 WallTime, LayoutUpgrade, WriteBatch>,
     RequestBody>::Type;
 
 // Views into the bytes it was decoded from. A change of members only travels so, from the node that
@@ -107,6 +115,8 @@ std::string encode_command(const WriteId& id, ByteView request_id, const Request
                            const std::optional<RequestLimits>& limits = {},
                            const std::optional<std::vector<KeyRange>>& channels = {},
                            bool checks_initial_rules = false);
+// `command` holds a WriteBatch, and has limits and no request ID.
+std::string encode_batch(const Command& command);
 std::string encode_command(const LeaseTime& time);
 std::string encode_command(const WallTime& time);
 std::string encode_command(const LeaseExpiry& expiry);
@@ -118,6 +128,7 @@ bool takes_space(const Body& body) {
   return std::visit(
       Overloaded{[](const PutView&) { return true; },
                  [](const TxnRequest& txn) { return puts_something(txn); },
+                 [](const WriteBatch& batch) { return batch.adds_data; },
                  []<class T>(const T&) {
                    if constexpr (OneOf<T, LeaseTime, LeaseExpiry, WallTime, LayoutUpgrade>) {
                      return false;
@@ -127,15 +138,25 @@ bool takes_space(const Body& body) {
                  }},
       body);
 }
+// Whether a command can set a TTL.
+template <class Body>
+bool body_counts_time(const Body& body) {
+  return std::visit(Overloaded{[](const TxnRequest& txn) { return counts_time(txn); },
+                               [](const WriteBatch& batch) {
+                                 return batch.counts_time &&
+                                        !Mutants::on(Mutant::kBatchWithoutTime);
+                               },
+                               [](const auto&) { return false; }},
+                    body);
+}
 // What makes a lease or a key last from now on, by this clock or that: the log must know what time
 // it is.
 template <class Body>
 bool tells_life(const Body& body) {
-  const auto* txn = std::get_if<TxnRequest>(&body);
   return std::holds_alternative<LeaseGrantRequest>(body) ||
          std::holds_alternative<LeaseKeepAliveRequest>(body) ||
          std::holds_alternative<KeyspaceRequest>(body) ||
-         std::holds_alternative<KeyspaceStep>(body) || (txn != nullptr && counts_time(*txn));
+         std::holds_alternative<KeyspaceStep>(body) || body_counts_time(body);
 }
 
 // What the leader writes its clock on the wall into.
@@ -150,8 +171,8 @@ bool tells_wall(const Body& body) {
 
 // nullopt: not a command. Never reads past the end, never recurses past kTxnDepthMax.
 std::optional<Command> decode_command(ByteView bytes);
-// The key of a put, or the first argument of a data command, without validation. It is empty for
-// other commands.
+// The key of a put, or the first argument of a data command, without validation. A batch has that
+// of its first write. It is empty for other commands.
 ByteView first_key_of(ByteView bytes);
 WriteId write_id_of(ByteView bytes);
 // Whether the command can be long and changes nothing but keys. No other command may run in slices,

@@ -6,6 +6,7 @@
 
 #include "core/util/check.h"
 #include "core/util/coding.h"
+#include "core/util/concat.h"
 #include "core/util/hash.h"
 #include "core/util/sliced_containers.h"
 #include "core/util/sliced_task.h"
@@ -382,6 +383,20 @@ void Mvcc::erase_keys_of(std::int64_t lease) {
     CAPSTAN_ASSERT(row.has_value());
     erase_row(key, parse_now(*row));
   }
+}
+
+void Mvcc::expect(std::span<ByteView> keys) const {
+  if (keys.size() < 2) return;
+  table_.expect(Space::kNow, keys);
+  if (!moments_.any()) return;
+  const ByteView prefix = expiry_set();
+  std::string names;
+  for (const ByteView key : keys) append_all(names, prefix, key);
+  for (ByteView rest = names; ByteView & row : keys) {
+    row = rest.substr(0, prefix.size() + row.size());
+    rest.remove_prefix(row.size());
+  }
+  table_.expect(Space::kNow, keys);
 }
 
 std::optional<Refusal> Mvcc::check_revision(std::int64_t revision) const {

@@ -40,6 +40,7 @@
 #include <memory>
 #include <optional>
 #include <set>
+#include <span>
 #include <string>
 #include <vector>
 
@@ -176,6 +177,8 @@ class Mvcc {
   void load_sweep();
 
   // ---- Reading
+  // Prefetches the rows and deadlines of at most Memtable::kExpectedMax keys. Overwrites `keys`.
+  void expect(std::span<ByteView> keys) const;
   // Is this revision one we can read at? 0 or less: now.
   std::optional<Refusal> check_revision(std::int64_t revision) const;
   // After check_revision(). Filters, then sort, then limit, as etcd.

@@ -242,32 +242,61 @@ Applied StateMachine::apply(ByteView bytes, Term term, const Answerer* answerer)
     out.revision = revision();
     return out;
   }
+  if (std::holds_alternative<WriteBatch>(command->body)) {
+    return apply_batch(*command, term, answerer);
+  }
   auto* const txn = std::get_if<TxnRequest>(&command->body);
-  const bool has_scripts = txn == nullptr || scripts_.resolve(*txn);
-  if (!command->request_id.empty()) {
-    if (auto before = recall(*command)) {
-      if (!before->refusal) outcomes_.applied(command->id);
+  return apply_command(*command, txn == nullptr || scripts_.resolve(*txn), term, answerer);
+}
+
+Applied StateMachine::apply_batch(const Command& batch, Term term, const Answerer* answerer) {
+  const auto& writes = std::get<WriteBatch>(batch.body);
+  std::array<ByteView, Memtable::kExpectedMax> keys;
+  mvcc_.expect(std::span(keys).first(keys_of_writes(writes.writes, keys)));
+  const bool answers = answerer == nullptr || answerer->actor == batch.id.actor;
+  Applied out;
+  out.id = batch.id;
+  if (answers) out.writes.reserve(writes.size);
+  batch_.begin(batch);
+  while (const Command* write = batch_.next()) {
+    Applied one = apply_command(*write, true, term, answerer);
+    if (!answers) continue;
+    auto* const txn = std::get_if<TxnResult>(&one.body);
+    DataResult value;
+    if (txn != nullptr) value = std::get<DataResult>(std::move(txn->responses.at(0).result));
+    out.writes.push_back({std::move(value), one.revision, std::move(one.refusal)});
+  }
+  out.revision = revision();
+  return out;
+}
+
+Applied StateMachine::apply_command(const Command& command, bool has_scripts, Term term,
+                                    const Answerer* answerer) {
+  if (!command.request_id.empty()) {
+    if (auto before = recall(command)) {
+      if (!before->refusal) outcomes_.applied(command.id);
       return *std::move(before);
     }
   }
   const Revision before = revision();
   Applied out;
-  out.id = command->id;
-  if (outcomes_.settled(command->id) && !Mutants::on(Mutant::kSettledStillApplied)) {
+  out.id = command.id;
+  if (outcomes_.settled(command.id) && !Mutants::on(Mutant::kSettledStillApplied)) {
     out.refusal = settled_refusal();
   } else if (!has_scripts) {
     out.refusal =
         Refusal{Reason::kOverloaded,
                 "refused: the call was logged without its script. Not applied; safe to retry."};
   } else {
-    apply_body(*command, term, answerer, out);
+    apply_body(command, term, answerer, out);
   }
   out.revision = revision();
   if (out.refusal) return out;
-  outcomes_.applied(command->id);
+  outcomes_.applied(command.id);
+  if (command.request_id.empty()) return out;
   // Who repeats what was refused must not hear that it was done.
   const bool refused = has_error(out.body) && out.revision == before;
-  if (!command->request_id.empty() && !refused) remember(*command, out);
+  if (!refused) remember(command, out);
   return out;
 }
 
@@ -355,6 +384,7 @@ void StateMachine::apply_body(const Command& command, Term term, const Answerer*
         out.body = gone ? AlarmResult{} : alarms_.apply(alarm);
       },
       [&](const MemberChangeRequest&) {},
+      [&](const WriteBatch&) { CAPSTAN_ASSERT(false); },
       [&](const AuthRequest& auth) {
         if (!(out.refusal = auth_.apply(auth))) out.body = AuthResult{};
       },
@@ -514,7 +544,7 @@ std::optional<Applied> StateMachine::recall(const Command& command) const {
         [&](const OutcomeRequest& request) { out.body = outcome(request); },
         [&](const KeyspaceRequest& request) { out.body = keyspaces_.answer(request); },
         [&]<OneOf<AlarmRequest, MemberChangeRequest, KeyspaceStep, LeaseTime, LeaseExpiry, WallTime,
-                  LayoutUpgrade>
+                  LayoutUpgrade, WriteBatch>
                 T>(const T&) { out.body = AlarmResult{}; }};
     std::visit(repeat, command.body);
   }

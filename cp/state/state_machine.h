@@ -21,6 +21,7 @@
 #include "cp/state/mvcc.h"
 #include "cp/state/outcomes.h"
 #include "cp/state/script_store.h"
+#include "cp/state/write_batch.h"
 #include "engine/script_environment.h"
 
 namespace capstan::cp {
@@ -28,6 +29,13 @@ namespace capstan::cp {
 class MvccData;  // cp/state/mvcc_data.h
 
 inline constexpr std::uint64_t kRequestWindow = 65'536;
+
+// What one write of a batch did.
+struct AppliedWrite {
+  DataResult value;  // empty for a put
+  Revision revision;
+  std::optional<Refusal> refusal;
+};
 
 // What one command did.
 struct Applied {
@@ -38,6 +46,7 @@ struct Applied {
   ReplyBody body;
   bool undecodable = false;      // other members may have applied it, so the caller must stop
   bool reply_too_large = false;  // the command had no limits and was applied; `body` is incomplete
+  std::vector<AppliedWrite> writes = {};  // of a batch whose replies are built
 };
 
 // The node that applies a command. It builds replies only for its own commands.
@@ -136,6 +145,9 @@ class StateMachine {
   const ScriptStore& scripts() const { return scripts_; }
 
  private:
+  Applied apply_batch(const Command& batch, Term term, const Answerer* answerer);
+  Applied apply_command(const Command& command, bool has_scripts, Term term,
+                        const Answerer* answerer);
   void apply_body(const Command& command, Term term, const Answerer* answerer, Applied& out);
   // Runs a transaction or a delete. The caller commits or rolls back.
   void run_undoable(const Command& command, CommandBudget& budget, Applied& out);
@@ -155,6 +167,7 @@ class StateMachine {
   Outcomes outcomes_;
   ScriptStore scripts_;
   ScriptInterpreter interpret_;
+  WriteBatchReader batch_;
   std::vector<MemberId> removed_;     // of the configuration applied last
   std::uint64_t requests_first_ = 0;  // numbers [first, next) are in the window
   std::uint64_t requests_next_ = 0;

@@ -7,6 +7,7 @@
 
 #include "cp/raft/mutants.h"
 #include "cp/state/mvcc_data.h"
+#include "cp/state/write_batch.h"
 #include "datatypes/data_budget.h"
 #include "datatypes/data_command.h"
 #include "datatypes/data_expiry.h"
@@ -120,6 +121,13 @@ void tell_gone(Mvcc& mvcc, const std::vector<std::string>& keys, KeyEvents::How 
 }  // namespace
 
 std::uint64_t command_cost(const Command& command) {
+  if (std::holds_alternative<WriteBatch>(command.body)) {
+    WriteBatchReader writes;
+    writes.begin(command);
+    std::uint64_t cost = 0;
+    while (const Command* write = writes.next()) cost += command_cost(*write);
+    return cost;
+  }
   if (const auto* put = std::get_if<PutView>(&command.body)) {
     return worst_case_put_cost(put->key, put->value, put->prev_kv || put->ignore_value);
   }

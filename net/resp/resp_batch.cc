@@ -57,9 +57,13 @@ struct RespSession::Batch::Writes {
 
 RespSession::Batch::Batch(RespSession& session, const RespCommand& first,
                           std::span<const RespRequest> requests)
-    : session_(session), requests_(requests), row_(&first) {}
+    : session_(session),
+      requests_(requests),
+      row_(&first),
+      begins_with_write_(first.kind == Kind::kWrite),
+      follows_write_(session.has_cp_write()) {}
 
-RespSession::Batch::~Batch() { CAPSTAN_ASSERT(writes_ == nullptr); }
+RespSession::Batch::~Batch() { CAPSTAN_ASSERT(writes_ == nullptr && proposal_ == nullptr); }
 
 bool RespSession::Batch::are_reads(std::span<const RespRequest> requests) {
   const RespCommand* command = nullptr;
@@ -83,6 +87,7 @@ bool RespSession::Batch::select() {
   const RespArgs& args = requests_[served_].args();
   if (served_ > 0 && args[0] != requests_[served_ - 1].args()[0]) row_ = find_resp_command(args[0]);
   if (!can_borrow(row_, requests_[served_]) || in_database_area(args[1]) ||
+      (proposal_ != nullptr && row_->kind != Kind::kWrite) ||
       (served_ > 0 && !session_.may_start(row_, args))) {
     return false;
   }
@@ -201,6 +206,23 @@ Answer RespSession::Batch::finish(const Reply& reply) {
   if (writes_ == nullptr) return nullptr;
   return [weak = session_.weak_from_this(), writes = std::move(writes_)](Reply&& outcome) {
     if (const auto session = weak.lock()) writes->complete(*session, std::move(outcome));
+  };
+}
+
+void RespSession::Batch::defer_result() {
+  CAPSTAN_ASSERT(has_next_ == true && slot_ == nullptr);
+  if (proposal_ == nullptr) proposal_ = std::make_unique<Proposal>(session_, requests_.size());
+  proposal_->add(session_, command_.data, plan_ ? std::move(plan_->say) : nullptr,
+                 requests_[served_].size());
+  ++served_;
+  has_next_.reset();
+}
+
+ProposalAnswer RespSession::Batch::finish_proposal() {
+  session_.update_account();
+  return [weak = session_.weak_from_this(), proposal = std::move(proposal_)](
+             Reply&& reply, std::span<ProposedResult> results) {
+    if (const auto session = weak.lock()) proposal->complete(*session, std::move(reply), results);
   };
 }
 

@@ -330,11 +330,13 @@ std::string RespSession::error_of(const Reply& reply) {
   return out;
 }
 
+bool RespSession::fails_over(const Reply& failure, std::uint64_t slot) {
+  return is_node_failure(failure, context().handler) && fail_over(slot);
+}
+
 void RespSession::refuse(Refusal refusal) {
   const Reply reply = refused(std::move(refusal));
-  if (!is_node_failure(reply, context().handler) || !fail_over(next_slot())) {
-    reject(error_of(reply));
-  }
+  if (!fails_over(reply, next_slot())) reject(error_of(reply));
 }
 
 void RespSession::finish(Slot& slot, std::size_t from) {
@@ -419,7 +421,7 @@ void RespSession::wrote(std::uint64_t slot, Reply&& reply, bool ends_batch) {
 void RespSession::answer(std::uint64_t number, Reply& reply) {
   CAPSTAN_ASSERT(number >= first_ && number - first_ < pipe_.size());
   round_.on_reply(number, reply);
-  if (!is_good(reply) && is_node_failure(reply, context().handler) && fail_over(number)) return;
+  if (!is_good(reply) && fails_over(reply, number)) return;
   const Slot& slot = pipe_[number - first_];
   const bool writes = slot.writes;
   std::optional<std::string> error;
@@ -603,9 +605,7 @@ void RespSession::advance_blocked() {
          reply.reason == Reason::kNotLeader || reply.reason == Reason::kLeaderLost);
     if (lacks_quorum && pop.retry_later(error_of(reply))) return;
     if (!is_good(reply)) {
-      if (is_node_failure(reply, self->context().handler) && self->fail_over(self->blocked_slot_)) {
-        return self->blocked_.reset();
-      }
+      if (self->fails_over(reply, self->blocked_slot_)) return self->blocked_.reset();
       self->unblock([&](RespWriter& out) { out.error(error_of(reply)); });
     } else if (auto result = pop.on_result(std::get<TxnResult>(std::move(reply.body)))) {
       if (pop.command().redelivers()) {

@@ -60,6 +60,7 @@ class RespSession final : public Session,
 
  private:
   class Batch;                                            // net/resp/resp_batch.h
+  class Proposal;                                         // net/resp/resp_proposal.h
   static constexpr std::size_t kJoinedBytes = 16 * 1024;  // of replies that share a buffer
   static constexpr std::size_t kShortReplyBytes = 64;
   static constexpr std::uint64_t kNoEndSlot = UINT64_MAX;
@@ -159,6 +160,8 @@ class RespSession final : public Session,
   std::uint64_t next_slot() const { return first_ + pipe_.size(); }
   // Closes the connection of a Sentinel client in place of this reply. Returns false for others.
   bool fail_over(std::uint64_t slot);
+  // The same if another node may be able to serve the request that got `failure`.
+  bool fails_over(const Reply& failure, std::uint64_t slot);
   void detect_sentinel_client();
   std::string host() const { return address_.substr(0, address_.rfind(':')); }
   std::string_view user() const { return token_.empty() ? certificate_name() : user_; }

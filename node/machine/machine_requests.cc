@@ -8,6 +8,7 @@
 #include "ap/engine/batch_run.h"
 #include "ap/engine/level_gate.h"
 #include "cp/engine/batch_reads.h"
+#include "cp/engine/batch_writes.h"
 #include "datatypes/data_elements.h"
 #include "engine/command_check.h"
 #include "engine/request_check.h"
@@ -393,18 +394,26 @@ bool Machine::orders_reads(ByteView key) const {
 void Machine::run_batch(Caller&& caller, Epoch epoch, CommandBatch& batch,
                         RequestObserver* observer) {
   const bool confirmed = batch.confirmed_at() || mutants::batch_read_unconfirmed;
-  if (!confirmed && config_.mode == Mode::kCp && rules().is_initial()) return;
+  const bool writes = batch.begins_with_write();
+  const bool may_use_log = writes ? config_.versions.active >= ClusterVersion::k5 : confirmed;
+  if (!may_use_log && config_.mode == Mode::kCp && rules().is_initial()) return;
   const BorrowedCommand* command = batch.next();
   if (command == nullptr) return;
   const std::shared_ptr<const Catalog> snapshot = catalog();
   const KeyspaceRule& rule = snapshot->rules().of(command->key());
   const Consistency levels = levels_.of(batch.consistency(), rule);
   ap::Engine* const replica = rule.mode == Mode::kAp && !rule.fenced ? group_of(rule) : nullptr;
-  const bool has_engine =
-      rule.mode == Mode::kCp
-          ? confirmed && log() != nullptr && levels.read == ConsistencyLevel::kLinearizable
-          : replica != nullptr && !ap::needs_peers(levels.read) && !ap::needs_peers(levels.write) &&
-                (is_own(rule) || !keyspace_write_refusal());
+  // admit() keeps a copy of a write whose rule may change before the write runs.
+  const auto suits_log = [&] {
+    return writes ? !rule.is_changing() && lifecycle_->log_is_current() &&
+                        !unsupported_in(Mode::kCp, levels)
+                  : levels.read == ConsistencyLevel::kLinearizable;
+  };
+  const bool has_engine = rule.mode == Mode::kCp
+                              ? may_use_log && log() != nullptr && suits_log()
+                              : replica != nullptr && !ap::needs_peers(levels.read) &&
+                                    !ap::needs_peers(levels.write) &&
+                                    (is_own(rule) || !keyspace_write_refusal());
   if (!has_engine || (epoch && epoch != rule.epoch) || stopping_ || lifecycle().refusal() ||
       !knows_keyspaces() || config_.versions.active < ClusterVersion::k2 ||
       access_->local_refusal({rule.mode, is_own(rule)}, caller)) {
@@ -414,10 +423,10 @@ void Machine::run_batch(Caller&& caller, Epoch epoch, CommandBatch& batch,
   if (!who) return;
   const CommandCheck checks(*snapshot, rule, *std::move(who), config_.engine.input_limits,
                             config_.versions.active);
-  const Micros began = batch.confirmed_at().value_or(now().monotonic);
+  const Micros began = writes ? now().monotonic : batch.confirmed_at().value_or(now().monotonic);
   BatchTickets tickets(pending_, {{.began = began}, observer, rule.mode, rule.epoch, levels});
-  // Returns the answer of the writes, or null.
-  const auto run_on = [&, is_cold = cold_.is_active()](auto&& engine) -> Answer {
+  // Returns whether the engine has taken any command.
+  const auto offer_to = [&, is_cold = cold_.is_active()](auto& engine) {
     for (; command != nullptr; command = batch.next()) {
       const BorrowedCommand current = *command;
       const std::optional<std::size_t> bytes = checks.accept(current, batch_command_);
@@ -428,7 +437,26 @@ void Machine::run_batch(Caller&& caller, Epoch epoch, CommandBatch& batch,
       if (effect == BatchEffect::kDeclined) break;
       tickets.add(current, effect == BatchEffect::kWrote, *bytes);
     }
-    if (!tickets.begin(rule)) return nullptr;
+    return tickets.begin(rule);
+  };
+  if (replica == nullptr && writes) {
+    cp::BatchWrites proposal(*log(), snapshot->users(), caller, batch.follows_write());
+    if (!offer_to(proposal)) return;
+    return proposal.commit(
+        [this, tickets, follows_rules = !epoch, answer = batch.finish_proposal()](
+            Reply&& reply, std::span<ProposedResult> results) mutable {
+          for (ProposedResult& result : results) {
+            if (follows_rules && result.failure && result.failure->reason == Reason::kWrongEpoch) {
+              *result.failure = switched_meanwhile();
+            }
+          }
+          tickets.complete(reply, results, now().monotonic, rules());
+          answer(std::move(reply), results);
+        });
+  }
+  // Returns the answer of the writes, or null.
+  const auto run_on = [&](auto&& engine) -> Answer {
+    if (!offer_to(engine)) return nullptr;
     Reply reply = engine.reply();
     tickets.complete(false, reply, now().monotonic, rules());
     return batch.finish(reply);

@@ -19,6 +19,16 @@ void PendingRequests::admit(Ticket& ticket, std::size_t bytes) {
   ticket.load = {ticket.load.requests + 1, ticket.load.bytes + bytes};
 }
 
+PendingRequests::Ticket PendingRequests::split(Ticket& ticket) {
+  CAPSTAN_ASSERT(ticket.load.requests > 1);
+  Ticket one = ticket;
+  one.load = {1, 0};
+  one.sample.count = 1;
+  ticket.sample.count = --ticket.load.requests;
+  if (one.phase) writes_.split(one.epoch, *one.phase);
+  return one;
+}
+
 void PendingRequests::release(Ticket& ticket, std::optional<Outcome> outcome) {
   const Load load = std::exchange(ticket.load, {});
   CAPSTAN_ASSERT(load_.requests >= load.requests && load_.bytes >= load.bytes);
@@ -52,6 +62,7 @@ void BatchTickets::add(const BorrowedCommand& command, bool wrote, std::size_t b
     kind = reads ? kDataReads : wrote ? kDataWrites : kUnappliedWrites;
   }
   pending_.admit(tickets_[kind], bytes);
+  kinds_.push_back(kind);
 }
 
 bool BatchTickets::begin(const KeyspaceRule& rule) {
@@ -76,6 +87,19 @@ void BatchTickets::complete(bool wrote, Reply& reply, Micros now, const Keyspace
     reply.level = ConsistencyLevel::kUnset;
     pending_.complete(tickets_[kind], reply, now, rules);
   }
+}
+
+void BatchTickets::complete(Reply& reply, std::span<ProposedResult> results, Micros now,
+                            const KeyspaceRules& rules) {
+  CAPSTAN_ASSERT(results.size() == kinds_.size());
+  for (std::size_t at = 0; at < results.size(); ++at) {
+    if (!results[at].failure) continue;
+    PendingRequests::Ticket& ticket = tickets_[kinds_[at]];
+    std::optional<PendingRequests::Ticket> one;
+    if (ticket.load.requests > 1) one = pending_.split(ticket);
+    pending_.complete(one ? *one : ticket, *results[at].failure, now, rules);
+  }
+  complete(true, reply, now, rules);
 }
 
 }  // namespace capstan::node

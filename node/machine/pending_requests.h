@@ -8,9 +8,11 @@
 #include <array>
 #include <cstddef>
 #include <optional>
+#include <span>
 
 #include "core/api/command_batch.h"
 #include "core/api/request_observer.h"
+#include "core/util/short_list.h"
 #include "node/machine/write_accounts.h"
 
 namespace capstan::node {
@@ -40,6 +42,8 @@ class PendingRequests {
   Refusal overloaded() const;
   // Adds one request to the ticket. Requires has_room().
   void admit(Ticket& ticket, std::size_t bytes);
+  // Moves one of several requests into a ticket of its own.
+  Ticket split(Ticket& ticket);
   // Without an outcome, a later attempt counts the write.
   void release(Ticket& ticket, std::optional<Outcome> outcome);
   // Releases the ticket, fills in the node and the rule, and reports the reply to the observer.
@@ -67,11 +71,15 @@ class BatchTickets {
   bool begin(const KeyspaceRule& rule);
   // Completes either the commands that wrote or the others.
   void complete(bool wrote, Reply& reply, Micros now, const KeyspaceRules& rules);
+  // Completes a proposal, which has a result for each command.
+  void complete(Reply& reply, std::span<ProposedResult> results, Micros now,
+                const KeyspaceRules& rules);
 
  private:
   enum Kind : std::uint8_t { kGets, kDataReads, kUnappliedWrites, kPuts, kDataWrites, kKinds };
 
   PendingRequests& pending_;
+  ShortList<Kind, 16> kinds_;  // of the commands
   std::array<PendingRequests::Ticket, kKinds> tickets_;
 };
 

@@ -22,6 +22,10 @@ void WriteAccounts::answered(Epoch epoch, Phase phase, std::optional<Outcome> ou
   if (outcome) writes->second.answered[phase][static_cast<std::size_t>(*outcome)] += count;
 }
 
+void WriteAccounts::split(Epoch epoch, Phase phase) {
+  if (const auto writes = of_.find(epoch); writes != of_.end()) ++writes->second.open[phase];
+}
+
 void WriteAccounts::describe(const KeyspaceRules& rules, KeyspacesResult& result) const {
   for (KeyspaceRule& rule : result.rules) {
     const auto known = of_.find(rule.epoch);

@@ -31,6 +31,8 @@ class WriteAccounts {
   Phase asked(const KeyspaceRule& rule, bool waits);
   // And has been answered; nullopt: by a later epoch, which counts it.
   void answered(Epoch epoch, Phase phase, std::optional<Outcome> outcome, std::size_t count);
+  // The commands of an open write will be answered in one more part.
+  void split(Epoch epoch, Phase phase);
 
   // All since the epoch began, or this node started; zeros of one that is over and accounted for.
   void describe(const KeyspaceRules& rules, KeyspacesResult& result) const;

@@ -57,7 +57,7 @@ TEST_CASE("batches: every command gives the reply and the effect of its request"
       for (const Form& form : all_forms()) {
         const net::RespCommand* row = net::find_resp_command(form.name);
         if (row == nullptr || !row->borrowed || row->plan == net::plan_random ||
-            form.make(Names(0), 0).body || (mode == Mode::kCp && form.writes)) {
+            form.make(Names(0), 0).body) {
           continue;
         }
         const std::string type = form.type.empty() ? "string" : form.type;
@@ -77,6 +77,63 @@ TEST_CASE("batches: every command gives the reply and the effect of its request"
     CHECK(batched > cases / 2);
     CHECK((nodes.batched.counts == nodes.single.counts));
   }
+}
+
+TEST_CASE("batches: the pipelined CP writes of a connection are one command of the log") {
+  for (const ClusterVersion version : {ClusterVersion::k4, ClusterVersion::k5}) {
+    node::PipelineNode server(Mode::kCp, true, version);
+    std::size_t logged = 0;
+    server.node.machine().log()->on_apply([&](const cp::Entry& entry) {
+      for (Reader in(*entry.data); !in.done();) logged += cp::write_id_of(in.bytes()) ? 1 : 0;
+    });
+    CHECK(
+        server.run("set s 1\r\nincr s\r\nexpire s 9\r\nlpush s x\r\nxadd x 1-1 f v\r\ndel s\r\n") ==
+        "+OK\r\n:2\r\n:1\r\n-WRONGTYPE Operation against a key holding the wrong kind of value\r\n"
+        "$3\r\n1-1\r\n:1\r\n");
+    CHECK(logged == (version == ClusterVersion::k5 ? 1 : 6));  // release 0.4.0 has no batches
+  }
+}
+
+TEST_CASE("batches: random pipelines of CP reads and writes give the replies of their requests") {
+  const Commands commands{redis({"get", "a"}),        redis({"get", "b"}),
+                          redis({"incr", "a"}),       redis({"set", "b", "1"}),
+                          redis({"rpush", "b", "x"}), redis({"llen", "b"}),
+                          redis({"del", "b"}),        redis({"mset", "a", "5", "b", "6"}),
+                          redis({"lpop", "b", "2"}),  redis({"getset", "a", "7"}),
+                          redis({"wait", "0", "0"}),  redis({"capstan", "outcome"})};
+  for (const bool orders_reads : {false, true}) {
+    NodePair nodes(Mode::kCp);
+    if (orders_reads) nodes.batched.order_reads(), nodes.single.order_reads();
+    Rng rng(4);
+    for (int round = 0; round < 150; ++round) {
+      Commands pipeline(1 + rng.below(20));
+      for (Command& command : pipeline) command = commands[rng.below(commands.size())];
+      nodes.compare(pipeline, 80 * kTick);
+    }
+    CHECK(nodes.saved() > 500);
+    CHECK((nodes.batched.counts == nodes.single.counts));
+  }
+}
+
+// The alarm precedes the writes in the log, but their node does not know of it yet.
+TEST_CASE("batches: the log refuses single CP writes of a batch") {
+  NodePair nodes(Mode::kCp);
+  nodes.compare({redis({"set", "a", "1"}), redis({"set", "b", "1"})});
+  for (node::PipelineNode* server : {&nodes.batched, &nodes.single}) {
+    server->node.post([server] {
+      Request raise;
+      raise.caller.node_itself = true;
+      raise.body = AlarmRequest{AlarmRequest::Action::kRaise, {1}, AlarmType::kNoSpace};
+      server->node.machine().submit(std::move(raise), [](Reply&&) {});
+    });
+  }
+  CHECK(nodes.compare({redis({"set", "c", "1"}), redis({"del", "a"}), redis({"incr", "b"}),
+                       redis({"getdel", "b"}), redis({"incr", "c"}), redis({"capstan", "outcome"})},
+                      20 * kTick) == 5);
+  CHECK(std::regex_search(nodes.replies,
+                          std::regex("^-OOM .*\r\n:1\r\n-OOM .*\r\n\\$1\r\n1\r\n-OOM")));
+  CHECK((nodes.batched.counts == nodes.single.counts));
+  CHECK(nodes.batched.node.machine().pending() == 0);
 }
 
 TEST_CASE("batches: a read of many elements becomes a request") {

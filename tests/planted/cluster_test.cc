@@ -324,6 +324,15 @@ TEST_CASE("cluster mutants: a CP pipeline keeps its order") {
                          [] { return pipelines_keep_their_order(PipelineFault::kLeaderCrashes); });
 }
 
+TEST_CASE("cluster mutants: the writes of a batch keep their order, their time and their IDs") {
+  check_scenario_catches(cp::Mutant::kBatchOvertakes, [] {
+    return pipelines_keep_their_order(PipelineFault::kForwardsAreLost, 1, with_write_batches());
+  });
+  check_scenario_catches(cp::Mutant::kBatchWithoutTime, [] { return batch_sets_first_ttl(true); });
+  check_scenario_catches(cp::Mutant::kBatchWithoutTime, [] { return batch_sets_first_ttl(false); });
+  check_scenario_catches(cp::Mutant::kBatchSharesId, batch_has_unknown_outcome);
+}
+
 TEST_CASE("cluster mutants: a write waits for its decision") {
   cp::Mutants::set(static_cast<int>(cp::Mutant::kUndecidedTimesOut));
   CHECK(isolated_write_is_decided(true) != "");

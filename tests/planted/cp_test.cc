@@ -22,6 +22,7 @@
 #include "tests/cp/raft/raft_builder.h"
 #include "tests/cp/raft/returning_disk.h"
 #include "tests/cp/raft/reused_copy.h"
+#include "tests/cp/state/batch_model.h"
 #include "tests/cp/state/dropped_keyspace.h"
 #include "tests/cp/state/layout_scenarios.h"
 #include "tests/cp/state/outdated_orphans.h"
@@ -118,6 +119,11 @@ TEST_CASE("mutants: a recovering member that keeps a deposed leader is caught") 
 
 TEST_CASE("mutants: an orphan that revives a removed key is caught") {
   check_caught(cp::Mutant::kOutdatedOrphanMerges, outdated_orphans_stay_listed);
+}
+
+TEST_CASE("mutants: a batch that differs from its writes is caught") {
+  check_caught(cp::Mutant::kBatchSharesId, batches_equal_their_writes);
+  check_caught(cp::Mutant::kBatchIgnoresEpoch, batches_equal_their_writes);
 }
 
 TEST_CASE("mutants: a second founding is caught") {

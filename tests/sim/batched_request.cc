@@ -4,34 +4,29 @@
 #include <utility>
 #include <vector>
 
-#include "datatypes/data_command.h"
-#include "engine/command_check.h"
+#include "core/util/check.h"
+#include "tests/sim/borrowed_commands.h"
 
 namespace capstan::sim {
 namespace {
 
-// A transaction that only reads becomes several commands. They run in one turn, so it stays atomic.
+// The commands of a transaction run in one turn, so it stays atomic.
 class RequestBatch final : public CommandBatch {
  public:
   RequestBatch(const RequestBody& body, Consistency levels, Answer& answer)
       : levels_(levels), answer_(answer), is_txn_(std::holds_alternative<TxnRequest>(body)) {
-    const auto add_any = [this](const auto& operation) { return add(operation); };
-    if (!is_txn_) {
-      std::visit(add_any, body);
-      return;
-    }
-    const auto& txn = std::get<TxnRequest>(body);
-    bool fits = txn.compare.empty() && (txn.success.size() == 1 || !is_write(body));
-    for (const RequestOp& op : txn.success) fits = fits && std::visit(add_any, op.op);
-    if (!fits) commands_.clear();
+    commands_.add(body);
   }
 
   Consistency consistency() const override { return levels_; }
   std::optional<Micros> confirmed_at() const override { return confirmed_at_; }
   void confirm(Micros began) { confirmed_at_ = began; }
-  const BorrowedCommand* next() override {
-    return results_.size() < commands_.size() ? &commands_[results_.size()] : nullptr;
-  }
+  // tests/sim/write_pipeline.h proposes the CP writes. An AP engine does not ask.
+  bool begins_with_write() const override { return false; }
+  bool follows_write() const override { return false; }
+  void defer_result() override { CAPSTAN_ASSERT(false); }
+  ProposalAnswer finish_proposal() override { return nullptr; }
+  const BorrowedCommand* next() override { return commands_.at(results_.size()); }
   void get_result(std::optional<ByteView> value) override {
     RangeResult range;
     range.count = value ? 1 : 0;
@@ -63,28 +58,6 @@ class RequestBatch final : public CommandBatch {
   }
 
  private:
-  using Kind = BorrowedCommand::Kind;
-
-  bool add(const RangeRequest& get) {
-    return get.range.end.empty() && get.revision <= 0 && !get.keys_only && !get.count_only &&
-           get.min_mod_revision == 0 && get.max_mod_revision == 0 && get.min_create_revision == 0 &&
-           get.max_create_revision == 0 && add_command(Kind::kGet, {"get", get.range.key});
-  }
-  bool add(const PutRequest& put) {
-    return put.lease == 0 && !put.prev_kv && !put.ignore_value && !put.ignore_lease &&
-           add_command(Kind::kPut, {"set", put.key, put.value});
-  }
-  bool add(const DataRequest& data) {
-    const DataCommand* command = command_of(data);
-    return command != nullptr && is_batchable(*command) &&
-           add_command(Kind::kData, {data.args.begin(), data.args.end()}, command);
-  }
-  bool add(const auto& /*other*/) { return false; }
-  bool add_command(Kind kind, std::vector<ByteView> args, const DataCommand* data = nullptr) {
-    commands_.push_back({kind, arguments_.emplace_back(std::move(args)), data});
-    return true;
-  }
-
   ReplyBody body() const {
     if (is_txn_) return TxnResult{true, results_};
     return wrote_ ? ReplyBody(PutResult()) : std::get<RangeResult>(results_.front().result);
@@ -93,8 +66,7 @@ class RequestBatch final : public CommandBatch {
   const Consistency levels_;
   Answer& answer_;
   const bool is_txn_;
-  std::vector<std::vector<ByteView>> arguments_;
-  std::vector<BorrowedCommand> commands_;
+  BorrowedCommands commands_;
   std::vector<ResponseOp> results_;
   bool wrote_ = false;
   std::optional<Micros> confirmed_at_;
@@ -142,10 +114,7 @@ Answer repeating_in_batch(node::Machine& machine, const Request& request, Answer
 }
 
 bool run_in_batch(node::Machine& machine, const Request& request, Answer& answer) {
-  if (!request.request_id.empty() || !request.after.empty() || request.wants_token ||
-      request.caller.node_itself) {
-    return false;
-  }
+  if (!BorrowedCommands().add(request)) return false;
   RequestBatch batch(request.body, request.consistency, answer);
   machine.run_batch(Caller(request.caller), request.epoch, batch);
   return batch.answer_if_complete();

@@ -69,6 +69,7 @@ constexpr Flag kOptionFlags[] = {
     {"win_cut", &Options::win_cut, 0.2, 0},
     {"wipe", &Options::wipe, 0.25, 0.25},
     {"witness", &Options::witness, 0.2, 0},
+    {"write_batches", &Options::write_batches, 0.6, 0.6},
     {"zones", &Options::zones, 0.15, 0.3},
 };
 

@@ -107,6 +107,7 @@ struct Options {
   bool renewals = false;       // AP: renewals.h
   bool leases = false;         // AP: lease_renewals.h
   bool key_layout = false;     // AP: EngineConfig::stores_keys
+  bool write_batches = false;  // CP: write_pipeline.h
   int spares = 0;          // machines beyond the first members
   bool backups = false;    // CP: somebody takes them
   bool auth = false;       // CP: some keys are guarded, and who may do what changes

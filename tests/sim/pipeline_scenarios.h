@@ -78,16 +78,23 @@ enum class PipelineFault : std::uint8_t {
   kForwardsAreLost
 };
 
+inline Options with_write_batches() {
+  Options options;
+  options.write_batches = true;
+  return options;
+}
+
 inline bool is_forward(const node::PeerMessage& message) {
   const auto* raft = std::get_if<cp::Message>(&message);
   return raft != nullptr && std::holds_alternative<cp::Forward>(raft->body);
 }
 
 // Every node that stays up has a client. The fault strikes the leader after a third of the run.
-inline std::string pipelines_keep_their_order(PipelineFault fault, std::uint64_t seed = 1) {
+inline std::string pipelines_keep_their_order(PipelineFault fault, std::uint64_t seed = 1,
+                                              const Options& options = {}) {
   constexpr int kSteps = 1500;
   using enum PipelineFault;
-  QuietCluster world(Mode::kCp);
+  QuietCluster world(Mode::kCp, 3, options);
   const int leader = world.leader();
   REQUIRE(leader >= 0);
   std::deque<ListPipeline> clients;
@@ -147,6 +154,43 @@ inline std::string pipelined_read_is_isolated() {
   client.read(1);
   client.push();
   return client.check();
+}
+
+// The log has no reason to carry the time while no key has a TTL.
+inline std::string batch_sets_first_ttl(bool at_leader) {
+  QuietCluster world(Mode::kCp, 3, with_write_batches());
+  const int node = (world.leader() + (at_leader ? 0 : 1)) % 3;
+  REQUIRE(world.insist(node, redis_command({"incr", "n"})));
+  world.cluster.wait(20 * kSecond);
+  REQUIRE(world.insist(node, redis_command({"set", "k", "v", "px", "10000"})));
+  world.cluster.wait(3 * kSecond);
+  return world.has_key(node, "k") ? "" : "the key has expired early";
+}
+
+// The leader applies a follower's batch, and the follower does not learn of it in time.
+inline std::string batch_has_unknown_outcome() {
+  constexpr std::size_t kWrites = 5;
+  QuietCluster world(Mode::kCp, 3, with_write_batches());
+  const int leader = world.leader(), follower = (leader + 1) % 3;
+  world.cluster.net->drop = [follower](int, int to, const auto&) { return to == follower; };
+  std::vector<Reply> replies;
+  for (std::size_t i = 0; i < kWrites; ++i) {
+    world.cluster.node(follower).submit(request_of(redis_command({"incr", "n"})),
+                                        [&](const Reply& reply) { replies.push_back(reply); });
+  }
+  REQUIRE(world.cluster.within(QuietCluster::kPatience, [&] { return replies.size() == kWrites; }));
+  world.cluster.net->drop = nullptr;
+  for (std::size_t i = 0; i < kWrites; ++i) {
+    const Reply& reply = replies[i];
+    REQUIRE(reply.outcome == Outcome::kUnknown);
+    REQUIRE(reply.write_id.sequence.value == replies[0].write_id.sequence.value + i);
+    const std::optional<Reply> decided = world.insist(leader, OutcomeRequest{.id = reply.write_id});
+    REQUIRE(decided);
+    if (std::get<OutcomeResult>(decided->body).fate != Fate::kApplied) {
+      return "an applied write counts as not applied";
+    }
+  }
+  return "";
 }
 
 }  // namespace capstan::sim

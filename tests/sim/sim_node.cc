@@ -576,13 +576,41 @@ void SimNode::submit(Request request, Answer answer) {
       then(std::move(reply));
     };
   }
-  post([this, r = std::move(request), a = std::move(answer)](node::Machine& machine) mutable {
-    if (number() % 2 == 1 && run_in_batch(machine, r, a)) return counters_.add("batched command");
-    if (number() % 2 == 1 && !r.follows_write) {
-      a = repeating_in_batch(machine, r, std::move(a), [this] { counters_.add("batched CP read"); });
+  std::shared_ptr<WritePipeline> pipeline = std::exchange(open_pipeline_, {}).lock();
+  if (!options_.write_batches || !running() || !WritePipeline::suits(*machine(), request)) {
+    return post([this, r = std::move(request), a = std::move(answer)](node::Machine& to) mutable {
+      hand_over(to, std::move(r), std::move(a));
+    });
+  }
+  const bool joins = pipeline != nullptr && pipeline->accepts(request);
+  if (!joins) pipeline = std::make_shared<WritePipeline>();
+  pipeline->add({std::move(request), std::move(answer)});
+  open_pipeline_ = pipeline;
+  if (!joins) post([this, pipeline](node::Machine& to) { hand_over(to, *pipeline); });
+}
+
+void SimNode::hand_over(node::Machine& machine, Request request, Answer answer) {
+  if (number() % 2 == 1 && run_in_batch(machine, request, answer)) {
+    return counters_.add("batched command");
+  }
+  if (number() % 2 == 1 && !request.follows_write) {
+    answer = repeating_in_batch(machine, request, std::move(answer),
+                                [this] { counters_.add("batched CP read"); });
+  }
+  submit_with_probe(world_, counters_, machine, std::move(request), std::move(answer));
+}
+
+// An answer can submit another request, or stop the node.
+void SimNode::hand_over(node::Machine& machine, WritePipeline& pipeline) {
+  if (open_pipeline_.lock().get() == &pipeline) open_pipeline_.reset();
+  for (const std::uint64_t began_in = life(); life() == began_in && !pipeline.empty();) {
+    if (const std::size_t taken = pipeline.propose(machine); taken > 0) {
+      counters_.add(taken > 1 ? "batch of several CP writes" : "batch of one CP write");
+    } else {
+      WritePipeline::Call call = pipeline.take_first();
+      hand_over(machine, std::move(call.request), std::move(call.answer));
     }
-    submit_with_probe(world_, counters_, machine, std::move(r), std::move(a));
-  });
+  }
 }
 
 std::optional<Micros> SimNode::turn_delay() {

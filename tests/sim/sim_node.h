@@ -28,6 +28,7 @@
 #include "tests/sim/sim_net.h"
 #include "tests/sim/sim_stores.h"
 #include "tests/sim/world.h"
+#include "tests/sim/write_pipeline.h"
 #include "tests/support/fault_fs.h"
 
 namespace capstan::sim {
@@ -172,6 +173,8 @@ class SimNode final : public Node {
   InboundTraffic inbound() const override;
 
  private:
+  void hand_over(node::Machine& machine, Request request, Answer answer);
+  void hand_over(node::Machine& machine, WritePipeline& pipeline);
   SimMember& self() const { return members_[static_cast<std::size_t>(number())]; }
   std::optional<Micros> turn_delay() override;
   void turn() override;
@@ -234,6 +237,7 @@ class SimNode final : public Node {
   bool has_stored_lifecycle_ = true;
   std::map<int, PeerGreeting> links_;        // those of them that passed the handshake
   bool in_turn_ = false, dying_ = false, stopping_ = false;
+  std::weak_ptr<WritePipeline> open_pipeline_;  // the last request in the inbox, until it runs
   std::shared_ptr<int> open_writes_ = std::make_shared<int>();  // each of their answers has a copy
   bool impaired_at_start_ = false;
 };

@@ -15,7 +15,10 @@
 namespace capstan::node {
 
 struct PipelineNode final : RequestObserver {
-  explicit PipelineNode(Mode mode, bool batches = true) : node(mode) {
+  explicit PipelineNode(Mode mode, bool batches = true,
+                        ClusterVersion version = ClusterVersion::kNewest)
+      : node(mode) {
+    node.config.versions = {version, version};
     node.config.engine.checkpoint_interval = kSecond;
     node.start();
     REQUIRE(node.settle());
