@@ -443,16 +443,11 @@ constexpr auto kSet = DataCommand::Shape::kSet;
 constexpr auto kScored = DataCommand::Shape::kScored;
 constexpr auto kPairs = DataCommand::Shape::kPairs;
 constexpr auto kSince2 = ClusterVersion::k2;
+constexpr auto kString = KeyType::kString;
+constexpr auto kZset = KeyType::kSortedSet;
 
 using costs::kAny, costs::kChunk, costs::kParts, costs::kPoint, costs::kPoints, costs::kSetPop,
     costs::kValue, costs::kZsetPop;
-
-// Only the option GET returns the old value.
-std::uint64_t cost_of_set(const Args& args) {
-  const bool gets = args.size() > 3 && std::find(args.begin() + 3, args.end(), "get") != args.end();
-  return gets ? costs::kReturnsValue : costs::kReadsValue;
-}
-constexpr CommandCost kSetCost{cost_of_set};
 
 constexpr std::array kCommands = std::to_array<DataCommand>({
     {"append", 3, kAdds, kValue, 1, 1, 1, 0, append, {kWrite}, KeyType::kString},
@@ -507,19 +502,7 @@ constexpr std::array kCommands = std::to_array<DataCommand>({
     {"memory.usage", 3, kReads, kAny, 1, 1, 1, 0, memory_usage, {kRead}, {}, kPlainShape, kSince2},
     {"min.get", 2, kReads, kAny, 1, 1, 1, 0, min_get, {kRead}},
     {"min.set", 3, kAdds, kParts, 1, 1, 1, 0, min_set, {kBoth}, KeyType::kRegister},
-    {"msetnx",
-     -3,
-     kAdds,
-     kPoints,
-     1,
-     -1,
-     2,
-     0,
-     msetnx,
-     {kBoth},
-     KeyType::kString,
-     kPlainShape,
-     kSince2},
+    {"msetnx", -3, kAdds, kPoints, 1, -1, 2, 0, msetnx, {kBoth}, kString, kPlainShape, kSince2},
     {"mv.get", 2, kReads, kAny, 1, 1, 1, 0, mv_get, {kRead}},
     {"mv.set", -3, kAdds, kAny, 1, 1, 1, 0, mv_set, {kWrite}, KeyType::kRegister},
     {"part", -5, kReads, kAny, 1, 1, 1, 0, part, {kRead}},
@@ -543,7 +526,7 @@ constexpr std::array kCommands = std::to_array<DataCommand>({
     {"scard", 2, kReads, kPoint, 1, 1, 1, 0, scard, {kRead}},
     {"sdiff", -2, kReads, kAny, 1, -1, 1, 0, sdiff, {kRead}, {}, kSet},
     {"sdiffstore", -3, kGathers, kAny, 1, -1, 1, 0, sdiffstore, {kWrite, kRead}, KeyType::kSet},
-    {"set", -3, kAdds, kSetCost, 1, 1, 1, 0, set, {kWrite, kWrite, "get", 3}, KeyType::kString},
+    {"set", -3, kAdds, kValue, 1, 1, 1, 0, set, {kWrite, kWrite, "get", 3}, KeyType::kString},
     {"setrange", 4, kAdds, kValue, 1, 1, 1, 0, setrange, {kWrite}, KeyType::kString},
     {"sinter", -2, kReads, kAny, 1, -1, 1, 0, sinter, {kRead}, {}, kSet},
     {"sintercard", -3, kReads, kAny, 2, -1, 1, 0, sintercard, {kRead}},
@@ -562,30 +545,10 @@ constexpr std::array kCommands = std::to_array<DataCommand>({
     {"zcard", 2, kReads, kPoint, 1, 1, 1, 0, zcard, {kRead}},
     {"zcount", 4, kReads, kAny, 1, 1, 1, 0, zcount, {kRead}},
     {"zdiff", -3, kReads, kAny, 2, -1, 1, 0, zdiff, {kRead}, {}, kScored},
-    {"zdiffstore",
-     -4,
-     kGathers,
-     kAny,
-     2,
-     -1,
-     1,
-     0,
-     zdiffstore,
-     {kWrite, kRead},
-     KeyType::kSortedSet},
+    {"zdiffstore", -4, kGathers, kAny, 2, -1, 1, 0, zdiffstore, {kWrite, kRead}, kZset},
     {"zincrby", 4, kAdds, kPoint, 1, 1, 1, 1, zincrby, {kBoth}, KeyType::kSortedSet},
     {"zinter", -3, kReads, kAny, 2, -1, 1, 0, zinter, {kRead}, {}, kScored},
-    {"zinterstore",
-     -4,
-     kGathers,
-     kAny,
-     2,
-     -1,
-     1,
-     0,
-     zinterstore,
-     {kWrite, kRead},
-     KeyType::kSortedSet},
+    {"zinterstore", -4, kGathers, kAny, 2, -1, 1, 0, zinterstore, {kWrite, kRead}, kZset},
     {"zlexcount", 4, kReads, kAny, 1, 1, 1, 0, zlexcount, {kRead}},
     {"zmscore", -3, kReads, kPoint, 1, 1, 1, 1, zmscore, {kRead}},
     {"zpopmax", -2, kRemoves, kZsetPop, 1, 1, 1, 0, zpopmax, {kBoth}},
@@ -605,17 +568,7 @@ constexpr std::array kCommands = std::to_array<DataCommand>({
     {"zrevrank", 3, kReads, kAny, 1, 1, 1, 1, zrevrank, {kRead}},
     {"zscore", 3, kReads, kPoint, 1, 1, 1, 1, zscore, {kRead}},
     {"zunion", -3, kReads, kAny, 2, -1, 1, 0, zunion, {kRead}, {}, kScored},
-    {"zunionstore",
-     -4,
-     kGathers,
-     kAny,
-     2,
-     -1,
-     1,
-     0,
-     zunionstore,
-     {kWrite, kRead},
-     KeyType::kSortedSet},
+    {"zunionstore", -4, kGathers, kAny, 2, -1, 1, 0, zunionstore, {kWrite, kRead}, kZset},
 });
 static_assert(std::ranges::is_sorted(kCommands, {}, &DataCommand::name));
 

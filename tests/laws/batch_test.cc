@@ -82,15 +82,20 @@ TEST_CASE("batches: every command gives the reply and the effect of its request"
 TEST_CASE("batches: the pipelined CP writes of a connection are one command of the log") {
   for (const ClusterVersion version : {ClusterVersion::k4, ClusterVersion::k5}) {
     node::PipelineNode server(Mode::kCp, true, version);
-    std::size_t logged = 0;
+    server.run("set first 1\r\n");  // the log has no time before its first write
+    std::string logged;  // the number of writes in each command
     server.node.machine().log()->on_apply([&](const cp::Entry& entry) {
-      for (Reader in(*entry.data); !in.done();) logged += cp::write_id_of(in.bytes()) ? 1 : 0;
+      for (Reader in(*entry.data); !in.done();) {
+        const cp::Command command = cp::decode_command(in.bytes()).value();
+        const auto* batch = std::get_if<cp::WriteBatch>(&command.body);
+        if (command.id) logged += std::to_string(batch != nullptr ? batch->size : 1);
+      }
     });
     CHECK(
         server.run("set s 1\r\nincr s\r\nexpire s 9\r\nlpush s x\r\nxadd x 1-1 f v\r\ndel s\r\n") ==
         "+OK\r\n:2\r\n:1\r\n-WRONGTYPE Operation against a key holding the wrong kind of value\r\n"
         "$3\r\n1-1\r\n:1\r\n");
-    CHECK(logged == (version == ClusterVersion::k5 ? 1 : 6));  // release 0.4.0 has no batches
+    CHECK(logged == (version == ClusterVersion::k5 ? "6" : "111111"));  // 0.4.0 has no batches
   }
 }
 
