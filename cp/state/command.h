@@ -17,7 +17,6 @@
 #include "core/util/overloaded.h"
 #include "core/util/time.h"
 #include "core/util/types.h"
-#include "cp/raft/mutants.h"
 #include "engine/auth.h"
 
 namespace capstan::cp {
@@ -141,13 +140,10 @@ bool takes_space(const Body& body) {
 // Whether a command can set a TTL.
 template <class Body>
 bool body_counts_time(const Body& body) {
-  return std::visit(Overloaded{[](const TxnRequest& txn) { return counts_time(txn); },
-                               [](const WriteBatch& batch) {
-                                 return batch.counts_time &&
-                                        !Mutants::on(Mutant::kBatchWithoutTime);
-                               },
-                               [](const auto&) { return false; }},
-                    body);
+  const Overloaded counts{[](const TxnRequest& txn) { return counts_time(txn); },
+                          [](const WriteBatch& batch) { return batch.counts_time; },
+                          [](const auto&) { return false; }};
+  return std::visit(counts, body);
 }
 // What makes a lease or a key last from now on, by this clock or that: the log must know what time
 // it is.

@@ -18,6 +18,10 @@ bool is_batch_write(const DataCommand* command, std::uint64_t arguments) {
          !is_script(*command);
 }
 
+bool needs_current_time(const DataCommand& command) {
+  return data::counts_time(command.name) && !Mutants::on(Mutant::kBatchWithoutTime);
+}
+
 // A put has no name.
 struct WriteOutline {
   std::uint64_t arguments;
@@ -43,7 +47,7 @@ bool describe_writes(WriteBatch& batch) {
     if (!in.ok() || (write.arguments > 0 && !is_batch_write(command, write.arguments)))
       return false;
     batch.adds_data = batch.adds_data || command == nullptr || command->adds();
-    batch.counts_time = batch.counts_time || (command != nullptr && data::counts_time(write.name));
+    batch.counts_time = batch.counts_time || (command != nullptr && needs_current_time(*command));
   }
   return batch.size >= 1 && batch.size <= kBatchWritesMax;
 }
@@ -72,7 +76,7 @@ void WriteBatchBuilder::add(const DataRequest& command) {
   for (const std::string& argument : command.args) put_bytes(writes_, argument);
   ++size_;
   adds_data_ = adds_data_ || row->adds();
-  counts_time_ = counts_time_ || data::counts_time(row->name);
+  counts_time_ = counts_time_ || needs_current_time(*row);
 }
 
 WriteBatchReader::WriteBatchReader() { data_.body = TxnRequest{{}, {{DataRequest()}}, {}, true}; }

@@ -83,7 +83,7 @@ TEST_CASE("batches: the pipelined CP writes of a connection are one command of t
   for (const ClusterVersion version : {ClusterVersion::k4, ClusterVersion::k5}) {
     node::PipelineNode server(Mode::kCp, true, version);
     server.run("set first 1\r\n");  // the log has no time before its first write
-    std::string logged;  // the number of writes in each command
+    std::string logged;             // the number of writes in each command
     server.node.machine().log()->on_apply([&](const cp::Entry& entry) {
       for (Reader in(*entry.data); !in.done();) {
         const cp::Command command = cp::decode_command(in.bytes()).value();
