@@ -32,6 +32,7 @@ import queue_failover
 import range_costs
 import script_rate
 import steady_latency
+import stored_bytes
 from clusters import ROOT, prefer_downloaded_peers, require, version
 from servers import Refused
 from tables import Json
@@ -71,6 +72,8 @@ def sections(program: str, smoke: bool, seconds: int = STEADY_SECONDS) -> dict[s
         "commands": Section(lambda: command_rates.measure(program, 1, 5000) if smoke
                             else command_rates.measure(program), command_rates.render,
                             [REDIS, "redis-benchmark"]),
+        "stored": Section(lambda: stored_bytes.measure(program, 0.1 if smoke else 1),
+                          stored_bytes.render, [REDIS]),
         "ranges": Section(lambda: range_costs.measure(program, 1, 2000) if smoke
                           else range_costs.measure(program), range_costs.render, [ETCD, "etcdctl"]),
         "levels": Section(compare.levels, comparisons.render_levels),
