@@ -25,6 +25,9 @@ class PastLives {
   // The list is so from now on. False: it was already.
   bool learn(VersionVector list);
 
+  // The lists that find() knows, with their names. The newest comes last.
+  const std::deque<std::pair<std::uint64_t, VersionVector>>& lists() const { return lists_; }
+
   void save(Table& table) const;
   void load(const Table& table);
 

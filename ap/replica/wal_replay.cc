@@ -65,6 +65,9 @@ bool WalReplay::run(const Recovered& recovered) {
     const Result<LogRecord> read = read_record(record);
     CAPSTAN_ASSERT(read);  // the WAL has verified its checksums
     replay(*read, gap && record.position >= recovered.impaired_position);
+    if (std::exchange(has_skipped_, false) && !mutants::skipped_delta_no_gap) {
+      gap = !recovered.impaired.empty();
+    }
   }
   if (gap) provisional_.close();  // the first contact may be in the gap
   exposed_.set_sound_actor({});   // this start has not heard from any peer yet
@@ -73,6 +76,9 @@ bool WalReplay::run(const Recovered& recovered) {
 
 void WalReplay::record_gap(const Recovered& recovered, Journal& journal) {
   journal.log_mark(mark_of(RecordKind::kInUse, causal_.actor(), gap_number()));
+  for (const auto& [name, list] : causal_.retired().lists()) {
+    if (!mutants::lists_precede_gap) journal.log_mark(mark_past_lives(list));
+  }
   std::string row;
   put_actor(row, causal_.actor());
   put_varint(row, recovered.records.empty() ? 0 : recovered.records.back().position + 1);
@@ -183,7 +189,11 @@ void WalReplay::replay_batch(const LogRecord& record, bool after_gap) {
 }
 
 void WalReplay::replay_delta(const LogRecord& record, Delta delta, bool after_gap) {
-  if (causal_.covers(delta) || !causal_.follows(delta) || !causal_.expand(delta)) return;
+  if (causal_.covers(delta)) return;
+  if (!causal_.follows(delta) || !causal_.expand(delta)) {
+    has_skipped_ = true;
+    return;
+  }
   const auto has_layout = [this](const Update& update) {
     return keys_.holds(update.key) == (update.state != nullptr);
   };

@@ -6,6 +6,10 @@
 // peers have all that is skipped. The skipped records can outlast the segment with the gap, so the
 // next checkpoint records where the replayed WAL ended, and later starts ignore what precedes that.
 //
+// The WAL cannot report further damage before a gap. The records of the start that recovers from a
+// gap therefore depend on nothing earlier but the state that its mark names: it logs the lists of
+// retired actors again. A delta that still cannot be applied reopens the gap.
+//
 // Invariant: the parts of a split bucket are applied together or not at all. Cells that no vector
 // covers would never be sent to a peer, and would show up as a divergence. The same holds for the
 // parts of a split batch, which would show half of a transaction.
@@ -72,6 +76,7 @@ class WalReplay {
   ConflictLog& conflicts_;
   const KeyStore& keys_;
   std::function<void()> use_keys_;
+  bool has_skipped_ = false;   // a delta that lacks its predecessor or its list of retired actors
   bool holds_record_ = false;  // the checkpoint stores keys, and the record is one of rows
   std::vector<std::pair<SyncSlice, SliceContext>> parts_;  // of a split bucket
   std::vector<std::pair<LogRecord, Delta>> batch_parts_;

@@ -102,6 +102,8 @@ TEST_CASE("mutants: every broken rule of the replica is caught") {
       {&mutants::removal_early, removal_waits_for_addition},
       {&mutants::removal_early, clear_waits_for_additions},
       {&mutants::gap_forgotten, slice_follows_released_gap},
+      {&mutants::lists_precede_gap, [] { return retired_actors_precede_gap(true); }},
+      {&mutants::skipped_delta_no_gap, [] { return retired_actors_precede_gap(false); }},
       {&mutants::contacts_kept, contacts_are_removed},
       {&mutants::forgotten_member_ignored, [] { return configured_peers_are_replaced(2); }},
       {&mutants::forgotten_member_ignored, [] { return configured_peers_are_replaced(3); }},

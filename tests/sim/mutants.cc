@@ -28,6 +28,8 @@ const Switch kSwitches[] = {
     CAPSTAN_SWITCH(ap::mutants, any_still),
     CAPSTAN_SWITCH(ap::mutants, back_early),
     CAPSTAN_SWITCH(ap::mutants, gap_forgotten),
+    CAPSTAN_SWITCH(ap::mutants, lists_precede_gap),
+    CAPSTAN_SWITCH(ap::mutants, skipped_delta_no_gap),
     CAPSTAN_SWITCH(ap::mutants, surviving_write_discarded),
     CAPSTAN_SWITCH(ap::mutants, stable_write_discarded),
     CAPSTAN_SWITCH(ap::mutants, horizon_sent_first),

@@ -64,6 +64,58 @@ inline std::string slice_follows_released_gap() {
   return "";
 }
 
+// Node 1 recovers from a WAL gap. Further damage then takes the lists of retired actors from before
+// that gap, which no start can detect. `has_copies`: the start after the gap has logged them again,
+// unlike one of release 0.4.0.
+inline std::string retired_actors_precede_gap(bool has_copies) {
+  EngineWorld world(2);
+  world.run(2 * kSecondTicks);
+  world.hold_checkpoints(1, true);
+  const auto before = world.back_up(1);
+  for (int start = 0; start < 2; ++start) {  // the shortest list; no delta names it yet
+    world.put(0, "retired", "v");
+    world.run(kSecondTicks);
+    world.crash(0);
+    world.start(0);
+    world.run(2 * kSecondTicks);
+  }
+  sim::MemoryStore& store = world.store(1);
+  const auto restart = [&] {
+    store.replace_base(before.base);
+    world.start(1);
+    world.hold_checkpoints(1, true);
+  };
+  world.crash(1);
+  const std::uint64_t gap = store.disk->log.position + 1;
+  store.damage.impaired = "a record is corrupted";
+  store.damage.impaired_position = store.damage.impaired_last = gap;
+  restart();
+  world.run(3 * kSecondTicks);
+  world.put(0, "cause", "v");
+  world.run(kSecondTicks);
+  world.cut({{0}, {1}});
+  world.crash(0);
+  world.start(0);
+  world.put(0, "effect", "v");  // no peer is known yet, so its delta names no list
+  world.heal();
+  world.run(3 * kSecondTicks);
+  world.cut({{0}, {1}});
+  world.put(1, "own", "v");
+  world.run(kSecondTicks);
+  world.crash(1);
+  REQUIRE(std::erase_if(store.disk->log.records, [&](const RecoveredRecord& record) {
+            return read_record(record)->kind == RecordKind::kPastLives &&
+                   (record.position < gap || !has_copies);
+          }) > 0);
+  restart();
+  const auto has = [&](const std::string& key) { return world.read(1, key) == "v"; };
+  if (has("effect") && !has("cause")) return "a write is shown without its dependency";
+  if (has_copies && !(has("cause") && has("own"))) return "an acknowledged write is lost";
+  world.heal();
+  if (world.run_until_equal(5 * kSecondTicks) < 0) return "the replicas do not converge";
+  return has("cause") && has("effect") ? "" : "a write is missing after the heal";
+}
+
 // All members that a joining node knows are removed before it has reached one.
 inline std::string contacts_are_removed() {
   EngineWorld world(2);

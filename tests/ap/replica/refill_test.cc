@@ -425,6 +425,10 @@ TEST_CASE("ap refill: a slice behind a WAL gap stays skipped after the gap is re
   CHECK(slice_follows_released_gap() == "");
 }
 
+TEST_CASE("ap refill: damage before an earlier WAL gap does not break the records after it") {
+  for (const bool has_copies : {true, false}) CHECK(retired_actors_precede_gap(has_copies) == "");
+}
+
 TEST_CASE("ap refill: a crash directly after a restore does not repeat the increment") {
   CHECK(crash_follows_restore() == "");
 }
