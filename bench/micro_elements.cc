@@ -12,8 +12,8 @@
 #include "core/util/check.h"
 #include "core/util/random.h"
 #include "datatypes/element.h"
-#include "datatypes/index_batch.h"
-#include "datatypes/rank_index.h"
+#include "datatypes/legacy/index_batch.h"
+#include "datatypes/legacy/rank_index.h"
 
 namespace capstan {
 namespace {

@@ -14,7 +14,7 @@ namespace {
 // Results omit the collection's key, so a key of ordinary length is not counted for each element.
 constexpr std::size_t kFreePrefixBytes = 64;
 
-// One lookup answers the calls of table() for all types of a key (datatypes/type_index.h).
+// One lookup answers the calls of table() for all types of a key (datatypes/legacy/type_index.h).
 constexpr std::size_t kTableAccessCost = 16;
 
 // Never leaves this file's functions.

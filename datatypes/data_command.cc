@@ -227,7 +227,7 @@ DataResult checked_listing(const DataStore& store, std::vector<DataResult> pairs
   return {std::move(pairs)};
 }
 
-std::vector<DataResult> list_by_index(const DataStore& store, const CollectionIndex& index,
+std::vector<DataResult> list_by_index(const DataStore& store, const KeyIndex& index,
                                       ByteView from, ByteView to, std::size_t limit) {
   std::vector<DataResult> all;
   std::exception_ptr thrown;  // by an exceeded budget; it must not pass through an engine's scan
@@ -255,7 +255,7 @@ DataResult list(DataStore& store, const Args& args) {
   const auto limit = static_cast<std::size_t>(integer(args[3]).value_or(0));
   std::map<std::string, std::string_view> keys;
   if (limit == 0) return {std::vector<DataResult>()};
-  if (const CollectionIndex* index = store.context().collection_index) {
+  if (const KeyIndex* index = store.context().key_index) {
     return checked_listing(store, list_by_index(store, *index, from, to, limit),
                            std::span(args).subspan(kListPatternAt));
   }

@@ -19,7 +19,7 @@
 #include "datatypes/expiry.h"
 #include "datatypes/request_budget.h"
 #include "datatypes/string_array.h"
-#include "datatypes/type_index.h"
+#include "datatypes/legacy/type_index.h"
 
 namespace capstan::data {
 
@@ -97,6 +97,38 @@ inline std::uint64_t generation_of(const DataStore& store, const std::string& ke
   const std::optional<std::string> text = store.get(generation_name(key));
   return text ? static_cast<std::uint64_t>(integer(*text).value_or(0)) : 0;
 }
+
+// Charges one access to the table.
+inline std::size_t collection_size(const DataStore& store, ByteView collection) {
+  const Table& table = store.table();
+  const CollectionIndex* index = store.context().collection_index;
+  return index != nullptr ? index->size_of(collection) : tally_of(table, collection);
+}
+
+// The sizes of a key's collections. The object is valid until one of them is created.
+class TypeSizes {
+ public:
+  TypeSizes(const DataStore& store, ByteView key, std::uint64_t generation)
+      : store_(store), rows_(key, generation) {}
+
+  // Charges one access to the table.
+  std::size_t of(DataType type) {
+    const Table& table = store_.table();
+    const CollectionIndex* index = store_.context().collection_index;
+    return index != nullptr ? index->size_of(rows_.name(type)) : rows_.of(table, type);
+  }
+  // The rows that a removal must count for the large members, besides one for each. It is free.
+  std::size_t large_member_weight(DataType type) {
+    const CollectionIndex* index = store_.context().collection_index;
+    const ByteView name = rows_.name(type);
+    return index != nullptr ? index->large_members(name) * kLargeMemberRows
+                            : capstan::large_member_weight(store_.unmetered().table(), name);
+  }
+
+ private:
+  const DataStore& store_;
+  CollectionSizes rows_;
+};
 
 // The object is valid until its key is removed, which may change the generation.
 class Elements {
@@ -214,9 +246,9 @@ bool each_row(DataStore& store, const std::string& key, const Visit& visit) {
   bool any = store.has(key);
   if (any) visit(key);
   const std::uint64_t generation = generation_of(store, key);
-  CollectionSizes sizes(key, generation);
+  TypeSizes sizes(store, key, generation);
   for (const DataType type : types_in(store)) {
-    if (sizes.of(store.table(), type) == 0) continue;
+    if (sizes.of(type) == 0) continue;
     const Elements elements(store, key, type, generation);
     std::vector<std::string> all;
     elements.each_name([&](ByteView element) { all.emplace_back(element); });
@@ -232,9 +264,9 @@ template <class Visit>
 bool each_row_of_some(DataStore& store, const std::string& key, std::size_t& left,
                       const Visit& visit) {
   const std::uint64_t generation = generation_of(store, key);
-  CollectionSizes sizes(key, generation);
+  TypeSizes sizes(store, key, generation);
   for (const DataType type : types_in(store)) {
-    if (sizes.of(store.table(), type) == 0) continue;
+    if (sizes.of(type) == 0) continue;
     const Elements elements(store, key, type, generation);
     std::vector<std::string> some;
     if (left > 0) {

@@ -24,6 +24,7 @@ namespace capstan {
 
 class BatchRead;        // datatypes/batch_read.h
 class CollectionIndex;  // datatypes/collection_index.h
+class KeyIndex;         // likewise
 
 class DataContext {
  public:
@@ -75,6 +76,7 @@ class DataContext {
 
   const BatchRead* batch_read = nullptr;              // set while the command runs as one
   const CollectionIndex* collection_index = nullptr;  // replaces the counts and orders of table()
+  const KeyIndex* key_index = nullptr;                // replaces its lists of names
 };
 
 // A row is a plain key or an element (datatypes/element.h).
@@ -104,6 +106,7 @@ class DataStore {
                      const NameVisitor& visit) const = 0;
   // The table holds the element counts and the score indexes.
   virtual const Table& table() const = 0;
+  // Visits the names of elements (kNow), collections (kTally) or scores (kOrder).
   virtual void scan_index(Space space, ByteView from, ByteView to, bool backwards,
                           const Visitor& visit) const = 0;
 

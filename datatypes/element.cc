@@ -28,9 +28,9 @@
 #include "core/util/concat.h"
 #include "core/util/sliced_task.h"
 #include "datatypes/databases.h"
-#include "datatypes/index_batch.h"
+#include "datatypes/legacy/index_batch.h"
 #include "datatypes/redelivery.h"
-#include "datatypes/type_index.h"
+#include "datatypes/legacy/type_index.h"
 
 namespace capstan {
 namespace {
@@ -146,8 +146,20 @@ bool fits_row_name(ByteView collection, std::size_t element_bytes, bool large_me
          element_bytes <= kMemberBytesMax;
 }
 
-std::uint64_t large_member_weight(const Table& table, ByteView collection) {
-  return read(table, large_members_row(collection)) * (kRowNameBytesMax / kKeyBytesMax);
+bool is_large_member(ByteView collection, ByteView name) {
+  return name.size() > kLargeNameBytes && has_members(collection);
+}
+
+std::uint64_t large_members_of(const Table& table, ByteView collection) {
+  return read(table, large_members_row(collection));
+}
+
+void count_whole_collection(Table& table, ByteView collection, int by) {
+  if (is_clients(collection)) count_collection(table, collection, by);
+  if (collection.back() == static_cast<char>(DataType::kStream)) {
+    change(table, kStreamIndex, by);
+    change(table, std::string(kStreamIndex).append(collection), by);
+  }
 }
 
 bool has_order(ByteView element) {
@@ -167,15 +179,10 @@ static ByteView update_tallies(Table& table, ByteView element,
   if (was.has_value() != is.has_value()) {
     const int by = is ? 1 : -1;
     const std::uint64_t count = change(table, collection, by, revision);
-    if (element.size() > kLargeNameBytes && has_members(collection)) {
-      change(table, large_members_row(collection), by);
-    }
-    const bool came_or_went = is ? count == 1 : count == 0;
-    if (came_or_went) update_type_index(table, collection, is.has_value());
-    if (came_or_went && is_clients(collection)) count_collection(table, collection, by);
-    if (came_or_went && collection.back() == static_cast<char>(DataType::kStream)) {
-      change(table, kStreamIndex, by);
-      change(table, std::string(kStreamIndex).append(collection), by);
+    if (is_large_member(collection, element)) change(table, large_members_row(collection), by);
+    if (is ? count == 1 : count == 0) {
+      update_type_index(table, collection, is.has_value());
+      count_whole_collection(table, collection, by);
     }
     // The expiry row of a retired collection takes it out of the count.
     if (is_expiry_row && is_client_collection(element.substr(size)))

@@ -1,6 +1,5 @@
-// What lies within a key: the elements of a set, sorted or not, the fields of a hash. Each is a row
-// of its own, so that changing one costs the same however many there are. Their names stand among
-// those of plain keys, behind all of them:
+// The names of elements, such as the members of a set and the fields of a hash. They follow the
+// names of all plain keys:
 //
 //   ff ff   key, with 00 as 00 ff   00 01   [ '#' generation ]   type   element
 //
@@ -9,9 +8,10 @@
 //
 // No client's key begins with ff ff, and clients' ranges end there (core/api/key_range.h).
 //
-// Two more spaces follow from these rows, on every copy by itself. Space::kTally counts the rows of
-// each collection, by its name without an element, and the clients' collections. Space::kOrder has
-// the elements of sorted sets by score: collection, score in 8 bytes that sort as it does, element.
+// From cluster version 5, the elements of a key are stored in its pages (ap/key, cp/state/pages).
+// Before it, each is a row, and each node derives further rows from them. Space::kTally counts the
+// elements of each collection, and holds the indexes of datatypes/legacy. Space::kOrder has the
+// members of sorted sets by score. The totals of a store and the CP deadlines keep this layout.
 #pragma once
 
 #include <cstdint>
@@ -21,6 +21,7 @@
 
 #include "core/api/key_range.h"
 #include "core/storage/table.h"
+#include "core/util/limits.h"
 #include "core/util/types.h"
 
 namespace capstan {
@@ -80,14 +81,22 @@ bool is_client_collection(ByteView name);
 
 // Whether a row of this name may be stored. `large_members` requires cluster version 4.
 bool fits_row_name(ByteView collection, std::size_t element_bytes, bool large_members);
-// The rows that a removal must count for the collection's large members, besides one for each.
-std::uint64_t large_member_weight(const Table& table, ByteView collection);
+// A removal counts this many further rows for a member whose name exceeds 65 KiB.
+inline constexpr std::size_t kLargeMemberRows = kRowNameBytesMax / kKeyBytesMax;
+bool is_large_member(ByteView collection, ByteView name);
+std::uint64_t large_members_of(const Table& table, ByteView collection);
+inline std::uint64_t large_member_weight(const Table& table, ByteView collection) {
+  return large_members_of(table, collection) * kLargeMemberRows;
+}
 
 // Does its value matter to them?
 bool has_order(ByteView element);
 // An element had a value, or was not there, and now has another, or is gone.
 void element_changed(Table& table, ByteView element, const std::optional<std::string>& was,
                      const std::optional<std::string>& is, Revision revision = {});
+// Updates the totals for a collection that has got its first element (1) or lost its last (-1).
+// element_changed() includes this.
+void count_whole_collection(Table& table, ByteView collection, int by);
 std::uint64_t tally_of(const Table& table, ByteView collection);
 // The last revision that element_changed() received for a collection that is not empty, or 0.
 Revision revision_of(const Table& table, ByteView collection);

@@ -9,8 +9,7 @@
 #include "core/util/coding.h"
 #include "core/util/concat.h"
 #include "core/util/sliced_task.h"
-#include "datatypes/interim_ranks.h"
-#include "datatypes/rank_index.h"
+#include "datatypes/legacy/rank_index.h"
 
 namespace capstan::data {
 namespace {
@@ -79,12 +78,7 @@ ElementOrder::ElementOrder(const DataStore& store, const Elements& elements)
     store.charge_work(size_ * 4 * kLookupCost +
                       large_member_weight(table_, collection_) * kKeyBytesMax);
   }
-  if (size_ < kRankIndexBuildSize) return;
-  table_.request_index(collection_);
-  interim_ = InterimRanks::find(table_, collection_, size_, [this](const auto& visit) {
-    scan_sort_keys(store_.unmetered(), collection_, {}, false, visit);
-  });
-  if (interim_) index_ = rank_tree(collection_);
+  if (size_ >= kRankIndexBuildSize) table_.request_index(collection_);
 }
 
 std::size_t ElementOrder::count(const SortKeyRange& range) const {
@@ -150,7 +144,7 @@ std::vector<std::string> ElementOrder::at(std::span<const std::size_t> ranks) co
 
 ElementOrder::Ranks ElementOrder::ranks_of(const Index& index, const SortKeyRange& range) const {
   const auto rank = [&](ByteView key) {
-    return std::visit([&](const auto& keys) { return keys.rank(index_rows(), key); }, index);
+    return std::visit([&](const auto& keys) { return keys.rank(table_, key); }, index);
   };
   const std::size_t begin = range.from.empty() ? 0 : rank(range.from);
   return {begin, range.to ? std::max(begin, rank(*range.to)) : size_};
@@ -166,9 +160,8 @@ void ElementOrder::scan(const SortKeyRange& range, bool backwards, std::size_t s
     std::size_t left = end - begin - skip;
     skip += backwards ? size_ - end : begin;
     const auto within = [&](ByteView key) { return visit(key) && --left > 0; };
-    std::visit(
-        [&](const auto& keys) { keys.walk(index_rows(), skip, backwards, std::cref(within)); },
-        *index_);
+    std::visit([&](const auto& keys) { keys.walk(table_, skip, backwards, std::cref(within)); },
+               *index_);
     return;
   }
   // An exceeded budget throws, and an exception must not pass through an engine's scan.
@@ -184,7 +177,6 @@ void ElementOrder::scan(const SortKeyRange& range, bool backwards, std::size_t s
     }
   });
   if (thrown) std::rethrow_exception(thrown);
-  InterimRanks::note_scan(table_, collection_, seen);
 }
 
 void ElementOrder::charge_seek() const { store_.charge_work(2 * kLookupCost + collection_.size()); }

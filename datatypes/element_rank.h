@@ -1,12 +1,11 @@
 // Finds the elements of a collection by position.
 //
-// A query takes logarithmic time with an index (datatypes/rank_index.h, datatypes/interim_ranks.h),
-// and scans the elements without one. Its result and its budget charges are the same in both cases,
-// because the members of a CP cluster build their indexes at different times.
+// A query takes logarithmic time in pages (datatypes/collection_index.h). Before cluster version 5,
+// it uses an index (datatypes/legacy/rank_index.h), or scans the elements without one. Its result
+// and its charges do not depend on that index, which each member builds in its own time.
 #pragma once
 
 #include <cstddef>
-#include <memory>
 #include <optional>
 #include <span>
 #include <string>
@@ -15,7 +14,7 @@
 
 #include "datatypes/counted_tree.h"
 #include "datatypes/data_elements.h"
-#include "datatypes/list_index.h"
+#include "datatypes/legacy/list_index.h"
 
 namespace capstan::data {
 
@@ -64,7 +63,6 @@ class ElementOrder {
     std::size_t begin, end;
   };
 
-  const Table& index_rows() const { return interim_ ? *interim_ : table_; }
   Ranks ranks_of(const Index& index, const SortKeyRange& range) const;
   void scan(const SortKeyRange& range, bool backwards, std::size_t skip,
             const CountedTree::KeyVisitor& visit) const;
@@ -76,7 +74,6 @@ class ElementOrder {
   const std::string& collection_;
   std::size_t size_;
   std::optional<Index> index_;
-  std::shared_ptr<const Table> interim_;
 };
 
 // The element at `index` in the order of names. Requires index < elements.size(), and a collection

@@ -58,11 +58,10 @@ bool remove_key(DataStore& store, const std::string& key, RemovalCause cause,
     std::size_t elements = 0;
     if (has_collection(store, key)) {
       const std::uint64_t generation = generation_of(store, key);
-      CollectionSizes sizes(key, generation);
+      TypeSizes sizes(store, key, generation);
       for (const DataType type : types_in(store)) {
-        const Table& table = store.table();
-        if (const std::size_t size = sizes.of(table, type); size > 0) {
-          elements += size + large_member_weight(table, collection_name(key, type, generation));
+        if (const std::size_t size = sizes.of(type); size > 0) {
+          elements += size + sizes.large_member_weight(type);
         }
       }
     }
@@ -82,12 +81,11 @@ bool remove_key(DataStore& store, const std::string& key, RemovalCause cause,
   const std::uint64_t generation = generation_of(store, key);
   std::vector<std::string> live;
   std::size_t rows = 0;
-  CollectionSizes sizes(key, generation);
+  TypeSizes sizes(store, key, generation);
   for (const DataType type : types_in(store)) {
-    const Table& table = store.table();
-    if (const std::size_t size = sizes.of(table, type); size > 0) {
+    if (const std::size_t size = sizes.of(type); size > 0) {
       live.push_back(collection_name(key, type, generation));
-      rows += size + large_member_weight(table, live.back());
+      rows += size + sizes.large_member_weight(type);
     }
   }
   if (live.empty()) return has_string;
@@ -130,7 +128,7 @@ void reclaim(DataStore& store, const std::string& collection, std::size_t& allow
     return allowance > 0;
   });
   for (const std::string& row : rows) store.reclaim(row);
-  if (tally_of(store.table(), collection) > 0) return;
+  if (collection_size(store, collection) > 0) return;
   store.erase(expiry_name(collection));
   release_generation(store, collection_of(collection).key);
 }

@@ -90,6 +90,7 @@ struct EngineConfig {
   Micros token_ttl = kTokenTtl;                    // of those who logged in
   Micros compare_interval = kCompareInterval;      // CP: between words on the own state
   std::size_t sweep_changes = kSweepChanges;       // CP: compacted rows erased per transaction
+  std::size_t cp_page_bytes = kCpPageBytes;        // CP: of the elements of a key
   std::size_t range_slice_keys = kRangeSliceKeys;  // CP: looked at in one turn, for a long range
   const Auth* users = nullptr;  // AP: who may do what, in place of what the engine itself keeps
   std::uint64_t seed = 0;       // of everything it draws

@@ -9,7 +9,7 @@
 #include "datatypes/data_command.h"
 #include "datatypes/element.h"
 #include "datatypes/expiry.h"
-#include "datatypes/type_index.h"
+#include "datatypes/legacy/type_index.h"
 
 namespace capstan {
 
@@ -32,6 +32,8 @@ void RowLoader::add_row(ByteView name, bool reads_value) {
 
 // The elements of a later generation are not covered (datatypes/key_removal.h).
 void RowLoader::add_collections(ByteView key, const DataRequest* request) {
+  const LoadRow load_row = [this](Space space, ByteView name) { return load(space, name); };
+  if (load_pages_ && !load_pages_(key, request, load_row)) return;
   add_row(generation_name(key), true);
   load(Space::kTally, type_index_row(generation_name(key)));
   for (const DataType type : kDataTypes) {

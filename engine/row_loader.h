@@ -6,6 +6,7 @@
 #pragma once
 
 #include <cstddef>
+#include <functional>
 #include <string>
 #include <utility>
 
@@ -19,9 +20,17 @@ class RowLoader {
   // Locates the value of a row of Space::kNow. The key is empty if the row holds the value.
   using ValueKey = std::pair<Space, std::string> (*)(ByteView name, ByteView row);
 
-  // Without `value_key`, the table is that of an AP replica that stores rows.
-  explicit RowLoader(const Table& table, ValueKey value_key = nullptr)
-      : table_(table), value_key_(value_key) {}
+  // Starts to load a row, and returns true if it can be read now.
+  using LoadRow = std::function<bool(Space, ByteView)>;
+  // Loads what a request, which may be null, needs of a key's pages. Returns whether elements of
+  // the key can still be rows.
+  using LoadPages = std::function<bool(ByteView key, const DataRequest*, const LoadRow&)>;
+
+  // For an AP replica that stores rows.
+  explicit RowLoader(const Table& table) : table_(table) {}
+  // For a CP store.
+  RowLoader(const Table& table, ValueKey value_key, LoadPages load_pages)
+      : table_(table), value_key_(value_key), load_pages_(std::move(load_pages)) {}
 
   // For a table of AP keys. It loads their heads, which are rows of Space::kNow with this prefix.
   RowLoader(const Table& table, ByteView head_prefix) : table_(table), head_prefix_(head_prefix) {}
@@ -46,6 +55,7 @@ class RowLoader {
 
   const Table& table_;
   ValueKey value_key_ = nullptr;
+  LoadPages load_pages_;
   ByteView head_prefix_;
   std::size_t lookups_left_ = kLookupsMax;
   PageLoad last_;

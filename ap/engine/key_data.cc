@@ -51,6 +51,7 @@ KeyValue KeyData::Shown::to_kv() const {
 KeyData::KeyData(Replica& replica, const Table& table, Executed& done)
     : ClientStore(replica, table, done) {
   collection_index = this;
+  key_index = this;
 }
 
 KeyData::~KeyData() {

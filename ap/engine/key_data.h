@@ -17,7 +17,7 @@
 
 namespace capstan::ap {
 
-class KeyData final : public ClientStore, private CollectionIndex {
+class KeyData final : public ClientStore, private CollectionIndex, private KeyIndex {
  public:
   // A key as a client sees it now.
   struct Shown {

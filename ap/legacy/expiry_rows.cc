@@ -7,7 +7,7 @@
 #include "ap/legacy/legacy.h"
 #include "datatypes/element.h"
 #include "datatypes/expiry.h"
-#include "datatypes/type_index.h"
+#include "datatypes/legacy/type_index.h"
 
 namespace capstan::ap::legacy {
 namespace {

@@ -20,7 +20,7 @@
 #include "ap/legacy/legacy.h"
 #include "ap/legacy/reclaimer.h"
 #include "datatypes/data_removals.h"
-#include "datatypes/rank_index.h"
+#include "datatypes/legacy/rank_index.h"
 
 namespace capstan::ap::legacy {
 

@@ -15,7 +15,6 @@
 #include "core/util/sliced_task.h"
 #include "datatypes/databases.h"
 #include "datatypes/element.h"
-#include "datatypes/interim_ranks.h"
 
 namespace capstan::ap {
 namespace {
@@ -388,7 +387,7 @@ Stamp CellStore::collect_cell(Bucket bucket, const Dot& dot, const std::string& 
 
 void CellStore::begin_trial() {
   expiries_before_trial_ = expiries_.any();
-  InterimRanks::set_savepoint(table_);
+  table_.set_savepoint();
 }
 
 void CellStore::store_trial(const std::string& key, const Cell& cell) {
@@ -400,7 +399,7 @@ void CellStore::store_trial(const std::string& key, const Cell& cell) {
 }
 
 void CellStore::end_trial() {
-  InterimRanks::roll_back(table_);
+  table_.roll_back();
   if (expiries_.any() != expiries_before_trial_) expiries_.load();
 }
 

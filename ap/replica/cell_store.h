@@ -24,7 +24,7 @@
 #include "ap/replica/key_listing.h"
 #include "ap/replica/saved_state.h"
 #include "datatypes/expiry.h"
-#include "datatypes/index_batch.h"
+#include "datatypes/legacy/index_batch.h"
 
 namespace capstan::ap {
 

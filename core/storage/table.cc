@@ -289,7 +289,6 @@ void Table::scan_live_cells(ByteView from, ByteView to, bool (*is_tombstone)(Byt
 
 void Table::roll_back() {
   begin_change();
-  interim_ranks_.reset();
   summaries_.clear();
   totals_ = {};
   has_savepoint_ = false;
@@ -327,7 +326,6 @@ void Table::thaw_done() {
 
 void Table::reset() {
   begin_change();
-  interim_ranks_.reset();
   summaries_.clear();
   totals_ = {};
   if (recent_reads_) recent_reads_->clear();

@@ -29,7 +29,6 @@
 namespace capstan {
 
 class SlicedTask;     // core/util/sliced_task.h
-class InterimRanks;   // datatypes/interim_ranks.h
 class TableSnapshot;  // core/storage/table_snapshot.h
 
 class Table {
@@ -120,8 +119,6 @@ class Table {
   // A reader cannot write an index, so it leaves the name of the rows that need one.
   void request_index(ByteView name) const;
   std::set<std::string> take_index_requests() { return std::exchange(index_requests_, {}); }
-  // The indexes that readers keep in memory meanwhile. roll_back() and reset() discard them.
-  std::shared_ptr<InterimRanks>& interim_ranks() const { return interim_ranks_; }
   // Values that readers have computed from the names of a collection's elements. The writer of an
   // element erases its collection's value, and roll_back() and reset() discard all.
   RowCache& summaries() const { return summaries_; }
@@ -164,7 +161,6 @@ class Table {
   mutable std::optional<RecentReads> recent_reads_;
   mutable std::array<std::optional<std::optional<std::string>>, 'z' - 'a' + 1> totals_;
   mutable std::set<std::string> index_requests_;
-  mutable std::shared_ptr<InterimRanks> interim_ranks_;
   mutable RowCache summaries_{std::size_t{256} << 10};
   const SlicedTask* task_ = nullptr;
   std::uint64_t changes_ = 0;

@@ -6,6 +6,7 @@
 
 #include "core/util/check.h"
 #include "cp/engine/engine_state.h"
+#include "cp/state/live_rows.h"
 #include "cp/state/mvcc_data.h"
 #include "datatypes/batch_read.h"
 #include "datatypes/data_expiry.h"
@@ -40,8 +41,12 @@ BatchEffect BatchReads::run(const BorrowedCommand& command, const DataRequest& d
   const RequestLimits limits = state_.config.request_limits.at(state_.config.cluster_version());
   MvccData store = state_.machine.data_for_read(limits);
   if (command.data != nullptr) {
+    const bool is_short = is_short_command(data);
+    // A rank in a collection that awaits its conversion can take a scan.
+    const PagedKeys& pages = state_.machine.mvcc().live().pages();
+    if (!is_short && pages.is_started() && !pages.is_complete()) return kDeclined;
     const BatchRead read(store, Space::kNow, results);
-    return read.run(data, limits, is_short_command(data)) ? kUnchanged : kDeclined;
+    return read.run(data, limits, is_short) ? kUnchanged : kDeclined;
   }
   const std::string& key = std::get<RangeRequest>(get_).range.key;
   const bool expired =

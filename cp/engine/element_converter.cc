@@ -7,6 +7,7 @@
 #include "core/util/check.h"
 #include "core/util/trace.h"
 #include "cp/state/element_conversion.h"
+#include "cp/state/live_rows.h"
 
 namespace capstan::cp {
 
@@ -15,19 +16,36 @@ void ElementConverter::tick() {
   if (!ctx_.machine.mvcc().upgraded_at()) return;
   rests_until_ = ctx_.now.monotonic + kSecond;  // unless there is work; a snapshot can bring some
   const ConversionPhase phase = conversion_phase(ctx_.table);
-  if (phase == ConversionPhase::kCopy) copy();
+  const PagedKeys& pages = ctx_.machine.mvcc().live().pages();
+  if (phase == ConversionPhase::kCopy) return copy();
+  if (pages.is_started() && !pages.is_complete()) move_to_pages();
   if (phase == ConversionPhase::kPurge) purge();
 }
 
-void ElementConverter::copy() {
+std::size_t ElementConverter::rows_per_step() const {
   constexpr std::size_t kRows = 512, kColdRows = 16;
+  return std::min(ctx_.base.is_cold() ? kColdRows : kRows, ctx_.config.sweep_changes);
+}
+
+void ElementConverter::move_to_pages() {
+  if (!ctx_.disk.writes_allowed()) return;
+  rests_until_ = 0;
+  if (ctx_.table.bytes() > ctx_.config.checkpoint_table_bytes) return;
+  ctx_.machine.move_rows_to_pages(rows_per_step());
+  log_.on_local_change();
+  if (!ctx_.machine.mvcc().live().pages().is_complete()) return;
+  log_.request_checkpoint();
+  trace(Level::kInfo, "collections_converted",
+        ctx_.config.name + " has converted its collections to cluster version 5");
+}
+
+void ElementConverter::copy() {
   const std::uint64_t quota = space_.quota();
   const bool near_quota = quota != 0 && ctx_.base.bytes_live() + ctx_.table.bytes() > quota / 4 * 3;
   if (near_quota || !ctx_.disk.writes_allowed()) return;
   rests_until_ = 0;
   if (ctx_.table.bytes() > ctx_.config.checkpoint_table_bytes) return;
-  copy_element_values(ctx_.table,
-                      std::min(ctx_.base.is_cold() ? kColdRows : kRows, ctx_.config.sweep_changes));
+  copy_element_values(ctx_.table, rows_per_step());
   log_.on_local_change();
   if (conversion_phase(ctx_.table) == ConversionPhase::kCopy) return;
   log_.request_checkpoint();

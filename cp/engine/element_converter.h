@@ -1,7 +1,9 @@
-// Runs the steps of cp/state/element_conversion.h in the background, one per tick at most.
+// Converts the elements of earlier cluster versions in the background, by one step per tick. Their
+// values first leave the history (cp/state/element_conversion.h). The elements then move to pages
+// (cp/state/pages/collections.h).
 //
-// Copying takes space until the next compaction. It therefore pauses near the quota and on a full
-// disk. Requests are served in every phase.
+// Both steps pause on a full disk. Copying takes space until the next compaction, so it also pauses
+// near the quota. Requests are served in every phase.
 //
 // Invariant: at most one purge step is on the disk thread, and none starts during an install.
 #pragma once
@@ -20,7 +22,9 @@ class ElementConverter {
   void tick();
 
  private:
+  std::size_t rows_per_step() const;
   void copy();
+  void move_to_pages();
   void purge();
 
   const Context& ctx_;

@@ -22,7 +22,8 @@
 #include "cp/engine/engine_state.h"
 #include "cp/engine/records.h"
 #include "cp/raft/mutants.h"
-#include "cp/state/now_row.h"
+#include "cp/state/live_rows.h"
+#include "cp/state/row_loads.h"
 #include "datatypes/data_expiry.h"
 #include "datatypes/databases.h"
 #include "datatypes/element.h"
@@ -83,10 +84,10 @@ std::size_t prefetch_keys(const Mvcc& mvcc, Reader commands) {
 }
 
 // The disk can read the rows of an entry while the entry waits for its commit.
-void load_rows_of(const Table& table, const Entry& entry) {
+void load_rows_of(const Mvcc& mvcc, const Entry& entry) {
   if (entry.kind != EntryKind::kCommands || entry.bytes() == 0) return;
-  const auto load = [&table](const Command& command) {
-    RowLoader loader(table, value_key_of);
+  const auto load = [&mvcc](const Command& command) {
+    RowLoader loader = row_loader_of(mvcc);
     const Overloaded add{[&](const PutView& put) { loader.add_key(put.key, put.prev_kv); },
                          [&](const DeleteRangeRequest& erase) { loader.add(erase); },
                          [&](const TxnRequest& txn) { loader.add(txn); }, [](const auto&) {}};
@@ -118,6 +119,7 @@ Engine::State::State(EngineConfig c, Base& base, Disk& disk, Sender& transport,
       raft(raft_options(ctx), recover(recovered), rng.split()) {
   table.cache_key_index(config.key_cache_bytes);
   table.cache_recent_reads();
+  machine.set_page_bytes(config.cp_page_bytes);
   table.guard(ctx.task);
   ctx.task.reserve_stack();
   follow_members();
@@ -194,7 +196,7 @@ bool Engine::State::admit(Message& message) {
   entries.erase(unreadable, entries.end());
   space.trim(*append);
   if (table.is_cold()) {
-    for (const Entry& entry : entries) load_rows_of(table, entry);
+    for (const Entry& entry : entries) load_rows_of(machine.mvcc(), entry);
   }
   return !entries.empty();
 }
@@ -283,7 +285,8 @@ void Engine::State::tick_components() {
   }
   space.tick();
   compactor.sweep();
-  if (!ctx.installing && may_build_indexes(config, table)) {
+  const bool has_element_rows = !machine.mvcc().live().pages().is_complete();
+  if (has_element_rows && !ctx.installing && may_build_indexes(config, table)) {
     rank_indexes.step(config.cluster_version());
   }
   converter.tick();
@@ -586,7 +589,7 @@ void Engine::tick() { state_->tick(); }
 void Engine::submit(Request&& request, Answer answer) {
   state_->submit(std::move(request), std::move(answer));
 }
-RowLoader Engine::row_loader() const { return RowLoader(state_->table, value_key_of); }
+RowLoader Engine::row_loader() const { return row_loader_of(state_->machine.mvcc()); }
 void Engine::end_turn() { state_->end_turn(); }
 
 std::unique_ptr<WatchStream> Engine::watch(WatchOptions options) {

@@ -39,7 +39,7 @@
 #include "cp/engine/state_verifier.h"
 #include "cp/engine/watch_service.h"
 #include "cp/engine/work_budget.h"
-#include "datatypes/rank_index.h"
+#include "datatypes/legacy/rank_index.h"
 
 namespace capstan::cp {
 

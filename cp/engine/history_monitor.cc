@@ -5,7 +5,7 @@
 #include <utility>
 
 #include "core/util/trace.h"
-#include "cp/state/now_row.h"
+#include "cp/state/pages/paged_key.h"
 
 namespace capstan::cp {
 namespace {
@@ -17,6 +17,15 @@ constexpr std::uint64_t kLiveRowOverheadBytes = 128;  // headers, index entries 
 constexpr std::size_t kMeasuredRowsPerTick = 64, kMeasuredLoadsPerTick = 4;
 constexpr std::uint64_t kMeasuredBytesPerTick = 256 << 10;
 constexpr Micros kMeasurementInterval = 3600 * kSecond;
+
+// The elements of a key take about twice their payload in pages.
+NowRow as_one_value(ByteView head_row) {
+  PagedKey::Head head;
+  head.parse(head_row);
+  NowRow row;
+  row.value_size = 2 * head.payload_bytes;
+  return row;
+}
 
 }  // namespace
 
@@ -53,7 +62,7 @@ void HistoryMonitor::measure_some() {
   const std::string from = std::exchange(next_row_, {}).value_or("");
   std::size_t rows = 0, loads = 0;
   const Status scanned = base.scan(Space::kNow, from, {}, [&](ByteView key, ByteView row) {
-    const NowRow parsed = parse_now(row);
+    const NowRow parsed = is_head_name(key) ? as_one_value(row) : parse_now(row);
     const std::string value_key = history_key(parsed.tip.at);
     const bool reads_cold = !parsed.value_size && base.is_cold();
     if (reads_cold && base.load(Space::kHistory, value_key, Lookup::kExact)) ++loads;

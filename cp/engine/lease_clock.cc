@@ -72,19 +72,26 @@ std::optional<std::string> LeaseClock::wall_time_prefix() {
   const std::optional<WallTime> wall = wall_time();
   if (!wall) return std::nullopt;
   put_bytes(prefix, encode_command(*wall));
-  if (is_upgrade_due()) put_bytes(prefix, encode_command(LayoutUpgrade{}));
+  if (is_upgrade_due()) {
+    const bool to_pages = ctx_.config.cluster_version() >= ClusterVersion::k5;
+    put_bytes(prefix, encode_command(LayoutUpgrade{to_pages}));
+  }
   require_time();
   return prefix;
 }
 
 bool LeaseClock::is_upgrade_due() const {
-  return !ctx_.machine.mvcc().upgraded_at() && upgrade_term_ != ctx_.raft.term() &&
-         ctx_.config.cluster_version() >= ClusterVersion::k4;
+  const Mvcc& mvcc = ctx_.machine.mvcc();
+  const ClusterVersion version = ctx_.config.cluster_version();
+  const bool lags = version >= ClusterVersion::k5
+                        ? !mvcc.uses_pages()
+                        : version >= ClusterVersion::k4 && !mvcc.upgraded_at();
+  return lags && proposed_upgrade_ != std::pair(ctx_.raft.term(), version);
 }
 
 void LeaseClock::on_wall_time_proposed() {
   wall_time_term_ = ctx_.raft.term();
-  if (is_upgrade_due()) upgrade_term_ = wall_time_term_;
+  if (is_upgrade_due()) proposed_upgrade_ = {wall_time_term_, ctx_.config.cluster_version()};
 }
 
 std::optional<std::string> LeaseClock::take_time_command() {

@@ -84,7 +84,7 @@ class LeaseClock {
   bool deleting_keys_ = false;
   QuorumClock quorum_clock_;
   Term wall_time_term_;  // in which this member last proposed the wall time
-  Term upgrade_term_;    // and the LayoutUpgrade
+  std::pair<Term, ClusterVersion> proposed_upgrade_;  // the last LayoutUpgrade of this member
   Micros term_applied_at_ = 0;
   std::optional<Micros> local_time_;  // as of `local_time_at_`
   Micros local_time_at_ = -1;

@@ -116,6 +116,11 @@ enum class Mutant {
   kBatchIgnoresEpoch = 154,          // a batch applies to keys that have left the log and returned
   kBatchOvertakes = 155,             // a batch runs before an earlier one that the link has dropped
   kBatchWithoutTime = 156,           // a TTL in a batch counts from a stale time
+  kMergeDropsBound = 157,            // two inner pages are joined without the name between them
+  kRollbackKeepsPages = 158,         // a refused command leaves its changes in an open key
+  kBoundarySkipsRow = 159,           // the conversion to pages resumes one row too far
+  kPartKeepsRevision = 160,          // WATCH misses a write to a half-converted collection
+  kPartCountedAsCollection = 161,    // a half-converted collection is counted twice, or not at all
 };
 
 struct Mutants {

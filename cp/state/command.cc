@@ -211,7 +211,13 @@ void fields(auto io, Like<OutcomeRequest> auto& outcome) {
   io.require(bool(outcome.id) == outcome.of_request.empty());
 }
 
-void fields(auto, Like<std::monostate, LayoutUpgrade> auto&) {}
+void fields(auto io, Like<LayoutUpgrade> auto& upgrade) {
+  if (!io.has_tail(upgrade.to_pages)) return;
+  io.flags(upgrade.to_pages);
+  io.require(upgrade.to_pages);
+}
+
+void fields(auto, Like<std::monostate> auto&) {}
 void fields(auto io, Like<CompactRequest> auto& compact) { io.signed_varint(compact.revision); }
 void fields(auto io, Like<LeaseTime> auto& time) { io.varint(time.time, kLeaseTimeMax); }
 void fields(auto io, Like<KeyspaceRequest> auto& keyspace) { change_fields(io, keyspace); }

@@ -50,7 +50,9 @@ struct WallTime {
 inline constexpr Micros kWallTimeMax = Micros{1} << 60;
 
 // Starts the row layout of cluster version 4 (cp/state/now_row.h). A repetition has no effect.
-struct LayoutUpgrade {};
+struct LayoutUpgrade {
+  bool to_pages = false;  // also that of version 5 (cp/state/pages/paged_keys.h)
+};
 
 // See cp/state/write_batch.h. Only `writes` is stored. Requires cluster version 5.
 struct WriteBatch {

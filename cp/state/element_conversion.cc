@@ -51,7 +51,7 @@ void copy_element_values(Table& table, std::size_t rows_max) {
     std::string name, row, value;
   };
   std::vector<Element> elements;
-  LiveRows live(table);
+  LiveRows live(table);  // no element is in pages yet
   std::string after = conversion_row(ConversionPhase::kPurge, {});
   std::size_t rows = 0, bytes = 0;
   table.scan(Space::kNow, ByteView(progress).substr(1), {}, [&](ByteView name, ByteView row) {

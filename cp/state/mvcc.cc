@@ -15,6 +15,7 @@
 #include "cp/state/key_counts.h"
 #include "cp/state/lease.h"
 #include "cp/state/live_rows.h"
+#include "cp/state/pages/collections.h"
 #include "datatypes/databases.h"
 #include "datatypes/element.h"
 
@@ -54,6 +55,7 @@ KeyValue key_value(ByteView key, const VersionHead& head, Place place) {
 Mvcc::Mvcc(Table& table)
     : table_(table),
       live_(std::make_unique<LiveRows>(table)),
+      collections_(std::make_unique<Collections>(table, *live_)),
       counts_(std::make_unique<KeyCounts>(table)),
       moments_(table) {}
 
@@ -67,6 +69,18 @@ void Mvcc::upgrade() {
   begin_conversion(table_);
 }
 
+// A store without collections needs no conversion.
+void Mvcc::upgrade_to_pages() {
+  upgrade();
+  if (std::exchange(uses_pages_, true)) return;
+  live_->pages().set_boundary(kFirstPagedName);
+  if (capstan::collections(table_) == 0 && conversion_phase(table_) != ConversionPhase::kCopy) {
+    collections_->move_rows_to_pages(1);
+  }
+}
+
+void Mvcc::set_page_bytes(std::size_t bytes) { live_->pages().set_page_bytes(bytes); }
+
 void Mvcc::save_layout() {
   std::string row;
   put_u8(row, kLayoutFormat);
@@ -77,6 +91,8 @@ void Mvcc::save_layout() {
 
 void Mvcc::load_layout() {
   counts_->clear();
+  live_->pages().load();
+  uses_pages_ = live_->pages().is_started();
   upgraded_at_ = {};
   const auto row = table_.get(Space::kMeta, kLayoutKey);
   if (!row) return;
@@ -98,6 +114,7 @@ void Mvcc::begin(bool rewrites) {
 }
 
 Revision Mvcc::end() {
+  live_->pages().save();
   if (before_) clear_in_slices(*before_);
   if (changes_ == 0) {
     facts_.digest = digest_before_;
@@ -124,7 +141,10 @@ void Mvcc::commit() {
 
 // changed_ and cut_links_ may keep additional keys, which does not affect any result.
 void Mvcc::roll_back() {
+  const bool keeps_pages = Mutants::on(Mutant::kRollbackKeepsPages);
+  if (!keeps_pages) live_->pages().close_all();
   table_.roll_back();
+  if (!keeps_pages) live_->pages().close_all();  // a reader may have come between two slices
   counts_->roll_back(facts_.revision);
   if (before_) clear_in_slices(*before_);
   facts_.digest = digest_before_;
@@ -266,19 +286,34 @@ std::optional<std::string> Mvcc::set_element(ByteView name, std::optional<ByteVi
     value ? void(put({name, *value})) : erase_row(name, was);
     return old;
   }
+  if (value) {
+    live_->put_element(name, bytes ? &was : nullptr, next(facts_.revision), *value);
+  } else {
+    live_->erase_element(name, was);
+  }
+  note_element(name, value, {was.head.create});
+  return old;
+}
+
+bool Mvcc::set_paged_element(ByteView name, std::optional<ByteView> value, Revision watched) {
+  SlicedTask::count_work(2 + (name.size() + value.value_or("").size()) / 1024);
+  const auto old = collections_->set_paged(name, value, next(facts_.revision), watched);
+  if (old.existed || value) note_element(name, value, old.created);
+  return old.existed;
+}
+
+// `created` is the revision of an element that is erased.
+void Mvcc::note_element(ByteView name, std::optional<ByteView> value, Revision created) {
   ++changes_;
   if (!changed_.empty()) note(name);
   facts_.digest = xxh3(name, facts_.digest);
   if (value) {
     facts_.digest = xxh3(*value, ~facts_.digest);
-    live_->put_element(name, bytes ? &was : nullptr, revision(), *value);
-    return old;
+    return;
   }
-  live_->erase_element(name, was);
   // Before the upgrade, an earlier incarnation may have existed at the pinned revision.
   const Revision pinned = pinned_revision();
-  if (pinned && was.head.create <= std::max(pinned, upgraded_at_).value) mark_deleted(name);
-  return old;
+  if (pinned && created <= std::max(pinned, upgraded_at_)) mark_deleted(name);
 }
 
 bool Mvcc::may_have_existed(const std::string& name, Revision revision) const {
@@ -345,7 +380,7 @@ void Mvcc::mark_deleted(ByteView name) {
 
 Revision Mvcc::last_change(ByteView name) const {
   std::uint64_t revision = 0;
-  if (const auto now = table_.get(Space::kNow, name)) {
+  if (const auto now = live_->find(name)) {
     revision = parse_now(*now).tip.at.revision;
   } else if (const auto gone = table_.get(Space::kGone, name)) {
     revision = parse_gone(*gone).at.revision;
@@ -496,14 +531,14 @@ std::optional<std::uint64_t> Mvcc::last_digest(Revision revision) const {
 }
 
 std::optional<KeyValue> Mvcc::get(ByteView key) const {
-  const auto bytes = table_.get(Space::kNow, key);
+  const auto bytes = live_->find(key);
   if (!bytes) return std::nullopt;
   const NowRow row = parse_now(*bytes);
   return read({key, row.head, row.tip.at, std::nullopt, &row});
 }
 
 std::optional<KeyValue> Mvcc::get_metadata(ByteView key) const {
-  const auto bytes = table_.get(Space::kNow, key);
+  const auto bytes = live_->find(key);
   if (!bytes) return std::nullopt;
   const NowRow row = parse_now(*bytes);
   return key_value(key, row.head, row.tip.at);
@@ -529,14 +564,13 @@ void Mvcc::each(const KeyBounds& bounds, Values values,
 }
 
 void Mvcc::each_now(const KeyBounds& bounds, const VersionVisitor& visit) const {
-  const auto show = [&](ByteView key, ByteView bytes) {
-    const NowRow row = parse_now(bytes);
+  const auto show = [&](ByteView key, const NowRow& row) {
     return visit({key, row.head, row.tip.at, std::nullopt, &row});
   };
   if (bounds.single) {
-    if (const auto bytes = table_.get(Space::kNow, bounds.from)) show(bounds.from, *bytes);
+    if (const auto bytes = live_->find(bounds.from)) show(bounds.from, parse_now(*bytes));
   } else if (!bounds.empty()) {
-    table_.scan(Space::kNow, bounds.from, bounds.to, show);
+    live_->each(bounds.from, bounds.to, show);
   }
 }
 

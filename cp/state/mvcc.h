@@ -12,7 +12,7 @@
 // counting and comparing never read values, and an old version is a few links away.
 //
 // No client can read an old version of an element (datatypes/element.h). After upgrade(), an
-// element therefore has no history: its row holds its value, and a delete leaves nothing.
+// element therefore has no history (cp/state/live_rows.h), and a delete leaves nothing.
 //
 // Reading and writing touch no clock and no randomness: every member that applies the same commands
 // gives the same answers. Facts::digest covers each change in order.
@@ -54,15 +54,15 @@
 #include "cp/state/history.h"
 #include "cp/state/sweep_batch.h"
 #include "datatypes/expiry.h"
-#include "datatypes/index_batch.h"
 #include "datatypes/request_budget.h"
 #include "engine/key_events.h"
 
 namespace capstan::cp {
 
-class KeyCounts;  // cp/state/key_counts.h
-class LiveRows;   // cp/state/live_rows.h
-struct NowRow;    // cp/state/now_row.h
+class Collections;  // cp/state/pages/collections.h
+class KeyCounts;    // cp/state/key_counts.h
+class LiveRows;     // cp/state/live_rows.h
+struct NowRow;      // cp/state/now_row.h
 
 class Mvcc {
  public:
@@ -100,6 +100,10 @@ class Mvcc {
 
   // Starts the row layout of cluster version 4, between two commands.
   void upgrade();
+  // Starts that of version 5 as well (cp/state/pages/paged_keys.h).
+  void upgrade_to_pages();
+  bool uses_pages() const { return uses_pages_; }
+  void set_page_bytes(std::size_t bytes);
   // The revision at upgrade(), or 0 before it.
   Revision upgraded_at() const { return upgraded_at_; }
   // Reads the layout from the table, and drops what is cached of its rows.
@@ -109,8 +113,8 @@ class Mvcc {
   void set_pinned_revision(std::function<Revision()> revision) { pinned_ = std::move(revision); }
   Revision pinned_revision() const { return pinned_ ? pinned_() : Revision{}; }
 
-  // Empty between two writes. It keeps its buffers.
-  IndexBatch& index_batch() { return index_batch_; }
+  Collections& collections() { return *collections_; }
+  const Collections& collections() const { return *collections_; }
   const LiveRows& live() const { return *live_; }
   const Table& table() const { return table_; }
   Table& table() { return table_; }
@@ -145,6 +149,9 @@ class Mvcc {
   // returns its old value if `reads_old`, or an empty string.
   std::optional<std::string> set_element(ByteView name, std::optional<ByteView> value,
                                          bool reads_old);
+  // The same for an element that the pages hold. Returns whether it existed. `watched` becomes the
+  // revision of its collection.
+  bool set_paged_element(ByteView name, std::optional<ByteView> value, Revision watched);
   // Records a delete of a name that never has a value, for last_change().
   void mark_deleted(ByteView name);
   // The keys that hang on a lease, in their order.
@@ -283,6 +290,7 @@ class Mvcc {
   std::string append(ByteView key, const Tip& tip, std::optional<VersionHead> head, ByteView value);
 
   void save_layout();
+  void note_element(ByteView name, std::optional<ByteView> value, Revision created);
   // That of the last change at or before a revision.
   std::optional<std::uint64_t> last_digest(Revision revision) const;
   // A key has come (1) or gone (-1); of elements cp/state/txn.cc takes care.
@@ -297,9 +305,10 @@ class Mvcc {
 
   Table& table_;
   std::unique_ptr<LiveRows> live_;
-  IndexBatch index_batch_;
+  std::unique_ptr<Collections> collections_;
   std::unique_ptr<KeyCounts> counts_;
   Revision upgraded_at_;
+  bool uses_pages_ = false;
   // digest_at() of the upgrade or the compaction, whichever is later. Its row may be swept.
   std::uint64_t base_digest_ = 0;
   std::function<Revision()> pinned_;

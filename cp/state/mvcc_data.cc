@@ -3,8 +3,10 @@
 #include <algorithm>
 #include <utility>
 
+#include "core/util/check.h"
 #include "core/util/coding.h"
 #include "cp/state/live_rows.h"
+#include "cp/state/pages/collections.h"
 #include "cp/state/recent_removals.h"
 #include "datatypes/data_elements.h"
 
@@ -15,14 +17,23 @@ namespace {
 std::string deletion_mark(ByteView key) { return generation_name(key) + 'd'; }
 
 // As in Redis, WATCH sees only the creation of a stream, its entries and its deletion.
-Revision watched_revision(const Table& table, ByteView row, Revision current) {
+Revision watched_revision(const Collections& all, ByteView row, Revision current) {
   const ByteView collection = collection_prefix(row);
   const bool is_metadata = collection.back() == static_cast<char>(DataType::kStream) &&
                            !row.substr(collection.size()).starts_with('e');
-  return is_metadata && tally_of(table, collection) > 0 ? revision_of(table, collection) : current;
+  return is_metadata && all.size_of(collection) > 0 ? all.revision_of(collection) : current;
 }
 
 }  // namespace
+
+// The charges of a command depend on the index, so all members start to use it at one log entry.
+MvccData::MvccData(Mvcc& mvcc, const Leases& leases, bool has_limits, bool version_4)
+    : mvcc_(mvcc),
+      lease_time_(leases.facts().time),
+      legacy_(!has_limits && !mvcc.clock().absolute()),
+      version_4_(version_4) {
+  if (mvcc.uses_pages()) collection_index = &mvcc.collections();
+}
 
 Revision MvccData::last_change(const std::string& key) const {
   Revision last;
@@ -31,7 +42,7 @@ Revision MvccData::last_change(const std::string& key) const {
   }
   const std::uint64_t generation = data::generation_of(*this, key);
   for (const DataType type : kDataTypes) {
-    last = std::max(last, revision_of(table(), collection_name(key, type, generation)));
+    last = std::max(last, mvcc_.collections().revision_of(collection_name(key, type, generation)));
   }
   // A key that exists was created after its last removal.
   if (has(key) || data::has_collection(*this, key)) return last;
@@ -42,7 +53,11 @@ std::optional<std::string> MvccData::get(const std::string& name) const {
   return mvcc_.live().value(name);
 }
 
-bool MvccData::has(const std::string& name) const { return mvcc_.live().find(name).has_value(); }
+bool MvccData::has(const std::string& name) const { return mvcc_.live().has(name); }
+
+bool MvccData::lacks_generation(const std::string& /*key*/) const {
+  return !mvcc_.collections().may_have_generations();
+}
 
 void MvccData::scan(const std::string& from, const std::string& to, const Visitor& visit) const {
   mvcc_.live().scan(from, to, visit);
@@ -50,10 +65,16 @@ void MvccData::scan(const std::string& from, const std::string& to, const Visito
 
 void MvccData::names(const std::string& from, const std::string& to,
                      const NameVisitor& visit) const {
-  table().scan(Space::kNow, from, to, [&](ByteView name, ByteView row) {
-    table().add_work(0 - row.size());  // the values do not count against the read limit
-    return visit(name);
-  });
+  mvcc_.live().names(from, to, false, visit);
+}
+
+void MvccData::scan_index(Space space, ByteView from, ByteView to, bool backwards,
+                          const Visitor& visit) const {
+  if (!mvcc_.uses_pages()) return EngineStore::scan_index(space, from, to, backwards, visit);
+  const auto visit_name = [&](ByteView name) { return visit(name, {}); };
+  if (space == Space::kNow) return mvcc_.live().names(from, to, backwards, visit_name);
+  CAPSTAN_ASSERT(space == Space::kTally && !backwards);
+  mvcc_.collections().each(from, to, visit_name);
 }
 
 void MvccData::add(const std::string& name, std::int64_t by) {
@@ -119,7 +140,7 @@ void MvccData::remove(const std::string& name, How how) {
     }
   } else if (collection.back() == static_cast<char>(DataType::kGeneration)) {
     if (mvcc_.upgraded_at()) note_removal(collection_of(name).key);
-  } else if (tally_of(table(), collection) == 0 && is_client_collection(collection)) {
+  } else if (mvcc_.collections().size_of(collection) == 0 && is_client_collection(collection)) {
     note_removal(collection_of(name).key);
   }
 }
@@ -130,30 +151,32 @@ void MvccData::note_removal(const std::string& key) {
     return mvcc_.mark_deleted(deletion_mark(key));
   }
   const std::uint64_t generation = data::generation_of(*this, key);
-  CollectionSizes sizes(key, generation);
+  data::TypeSizes sizes(*this, key, generation);
   for (const DataType type : kDataTypes) {
-    if (sizes.of(table(), type) == 0) continue;
-    const std::string collection = collection_name(key, type, generation);
-    // A write that changes nothing only advances the collection's revision.
-    return element_changed(mvcc_.table(), collection, "", "", mvcc_.revision());
+    if (sizes.of(type) == 0) continue;
+    return mvcc_.collections().set_revision(collection_name(key, type, generation),
+                                            mvcc_.revision());
   }
   record_removal(mvcc_.table(), key, mvcc_.revision());
 }
 
 bool MvccData::set_element(const std::string& name, const std::optional<std::string>& value,
                            How how) {
-  const bool is_ordered = has_order(name);
-  const std::optional<std::string> was = mvcc_.set_element(name, value, is_ordered);
-  const Revision watched = watched_revision(table(), name, next(mvcc_.facts().revision));
-  if (is_ordered) {  // the batch keeps its buffers
-    element_changed(mvcc_.table(), mvcc_.index_batch(), name, was, value, watched);
-    mvcc_.index_batch().flush(mvcc_.table());
+  Collections& all = mvcc_.collections();
+  const Revision watched = watched_revision(all, name, next(mvcc_.facts().revision));
+  bool existed = false;
+  if (mvcc_.live().pages().holds(name)) {
+    existed = mvcc_.set_paged_element(name, value, watched);
   } else {
-    element_changed(mvcc_.table(), name, was, value, watched);
+    const std::optional<std::string> was = mvcc_.set_element(name, value, has_order(name));
+    all.row_changed(name, was, value, watched);
+    if (is_expiry(name)) mvcc_.moments().changed(value);
+    existed = was.has_value();
   }
-  if (is_ordered && is_expiry(name)) mvcc_.moments().changed(value);
-  mvcc_.events().changed(table(), name, was.has_value(), how);
-  return was.has_value();
+  if (mvcc_.events().wanted() && how != How::kReclaimed) {
+    mvcc_.events().changed(name, existed, how, all.size_of(collection_prefix(name)));
+  }
+  return existed;
 }
 
 }  // namespace capstan::cp

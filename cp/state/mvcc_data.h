@@ -17,21 +17,20 @@ namespace capstan::cp {
 class MvccData final : public EngineStore {
  public:
   // `has_limits`: the command has a budget, which a node adds only at cluster version 2.
-  MvccData(Mvcc& mvcc, const Leases& leases, bool has_limits = false, bool version_4 = false)
-      : mvcc_(mvcc),
-        lease_time_(leases.facts().time),
-        legacy_(!has_limits && !mvcc.clock().absolute()),
-        version_4_(version_4) {}
+  MvccData(Mvcc& mvcc, const Leases& leases, bool has_limits = false, bool version_4 = false);
 
   // The last revision that changed the key's string, collections, expiry time or existence.
   Revision last_change(const std::string& key) const;
 
   std::optional<std::string> get(const std::string& name) const override;
   bool has(const std::string& name) const override;
+  bool lacks_generation(const std::string& key) const override;
   void scan(const std::string& from, const std::string& to, const Visitor& visit) const override;
   void names(const std::string& from, const std::string& to,
              const NameVisitor& visit) const override;
   const Table& table() const override { return mvcc_.table(); }
+  void scan_index(Space space, ByteView from, ByteView to, bool backwards,
+                  const Visitor& visit) const override;
 
   void put(const std::string& name, std::string value) override {
     write(name, std::move(value), How::kPut);

@@ -31,12 +31,22 @@ void put_value_size(std::string& out, std::size_t size) {
   put_varint(out, 2 * size);
 }
 
-void put_element_row(std::string& out, Revision created, Revision modified, ByteView value) {
+NowRow element_row(Revision created, Revision modified, ByteView value) {
+  NowRow row;
+  row.has_history = false;
+  row.head.create = created.value;
+  row.tip.at.revision = modified.value;
+  row.value_size = value.size();
+  if (value.size() <= kInlineValueBytesMax) row.value = value;
+  return row;
+}
+
+void put_element_row(std::string& out, const NowRow& row) {
   put_u8(out, 0);
-  put_varint(out, 2 * value.size() + 1);
-  put_varint(out, created.value);
-  put_varint(out, modified.value);
-  if (value.size() <= kInlineValueBytesMax) out.append(value);
+  put_varint(out, 2 * row.value_size.value_or(0) + 1);
+  put_varint(out, row.head.create);
+  put_varint(out, row.tip.at.revision);
+  if (row.value) out.append(*row.value);
 }
 
 std::string large_value_key(ByteView element) { return std::string("v").append(element); }

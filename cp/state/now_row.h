@@ -8,6 +8,7 @@
 // and the element's name, so that a scan of names does not read it.
 //
 // Rows that begin with 0 need cluster version 4. Before it, an element is stored as a key is.
+// From version 5, the elements of a key are in its pages (cp/state/pages/paged_key.h).
 #pragma once
 
 #include <cstddef>
@@ -35,7 +36,8 @@ struct NowRow {
 NowRow parse_now(ByteView bytes);
 // Appends the optional beginning of a key's row.
 void put_value_size(std::string& out, std::size_t size);
-void put_element_row(std::string& out, Revision created, Revision modified, ByteView value);
+NowRow element_row(Revision created, Revision modified, ByteView value);
+void put_element_row(std::string& out, const NowRow& row);
 
 std::string large_value_key(ByteView element);
 // Locates the value of a row. The key is empty if the row holds the value.

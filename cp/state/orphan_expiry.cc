@@ -7,6 +7,7 @@
 #include "core/util/trace.h"
 #include "cp/raft/mutants.h"
 #include "cp/state/mvcc_data.h"
+#include "cp/state/pages/collections.h"
 #include "datatypes/data_elements.h"
 #include "datatypes/data_expiry.h"
 #include "datatypes/element.h"
@@ -94,7 +95,7 @@ bool OrphanExpiry::changed_since(const std::string& key, Revision revision) cons
   }
   const std::uint64_t generation = data::generation_of(store, key);
   return std::ranges::any_of(kDataTypes, [&](DataType type) {
-    return revision_of(store.table(), collection_name(key, type, generation)) > revision;
+    return mvcc_.collections().revision_of(collection_name(key, type, generation)) > revision;
   });
 }
 

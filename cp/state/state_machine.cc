@@ -50,6 +50,7 @@
 #include "cp/raft/mutants.h"
 #include "cp/state/access.h"
 #include "cp/state/mvcc_data.h"
+#include "cp/state/pages/collections.h"
 #include "cp/state/txn.h"
 #include "engine/request_traits.h"
 
@@ -200,6 +201,10 @@ std::uint64_t StateMachine::fingerprint() const {
   // Where there are no keyspaces it is what builds before them say.
   return xxh3({reinterpret_cast<const char*>(others.data()), sizeof others}, facts.digest) ^
          keyspaces_.digest() ^ scripts_.end();
+}
+
+void StateMachine::move_rows_to_pages(std::size_t rows_max) {
+  mvcc_.collections().move_rows_to_pages(rows_max);
 }
 
 void StateMachine::apply(const Config& config) {
@@ -397,7 +402,9 @@ void StateMachine::apply_body(const Command& command, Term term, const Answerer*
       [&](const WallTime& wall) {
         mvcc_.clock().apply(wall, leases_.facts().time, mvcc_.moments().any());
       },
-      [&](const LayoutUpgrade&) { mvcc_.upgrade(); },
+      [&](const LayoutUpgrade& upgrade) {
+        upgrade.to_pages ? mvcc_.upgrade_to_pages() : mvcc_.upgrade();
+      },
       [&](const LeaseGrantRequest& grant) {
         if (!(out.refusal = leases_.grant(grant))) out.body = LeaseGrantResult{grant.id, grant.ttl};
       },

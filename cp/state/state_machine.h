@@ -136,6 +136,9 @@ class StateMachine {
   const Mvcc::Facts& facts() const { return mvcc_.facts(); }
   MvccData data_for_read(const RequestLimits& limits);
   const Mvcc& mvcc() const { return mvcc_; }
+  void set_page_bytes(std::size_t bytes) { mvcc_.set_page_bytes(bytes); }
+  // One step of the conversion (cp/state/pages/collections.h).
+  void move_rows_to_pages(std::size_t rows_max);
   std::shared_ptr<Mvcc::Changed> note_changes() { return mvcc_.note_changes(); }
   KeyEvents& key_events() { return mvcc_.events(); }
   const Leases& leases() const { return leases_; }

@@ -65,7 +65,7 @@ std::size_t Stream::erase(std::span<const Id> ids, bool trims) {
   return erased;
 }
 
-// Streams exist only in CP mode, where this space has the name of every live row.
+// Streams exist only in CP mode, where this index has the name of every live element.
 std::vector<Id> Stream::ids_under(const std::string& prefix, Range range, std::size_t limit,
                                   bool backwards) const {
   std::vector<Id> found;

@@ -2,6 +2,7 @@
 
 #include "ap/replica/cell.h"
 #include "ap/replica/user_rows.h"
+#include "cp/state/pages/paged_key.h"
 #include "cp/state/state_machine.h"
 #include "datatypes/element.h"
 #include "datatypes/expiry.h"
@@ -36,7 +37,13 @@ Status CpRowConverter::add(GroupId store, const Change& row) {
     return {};
   }
   EtcdDatabaseWriter& out = database();
-  if (row.space == Space::kNow && is_element(row.key)) report_element(row.key);
+  if (row.space == Space::kNow && cp::is_head_name(row.key)) {
+    cp::PagedKey::Head head;
+    head.parse(value);
+    for (const auto& collection : head.collections) report_element(row.key + collection.suffix);
+  } else if (row.space == Space::kNow && is_element(row.key)) {
+    report_element(row.key);
+  }
   if (row.space == Space::kHistory) {
     const cp::ChangeView change = cp::decode_change(value);
     if (is_element(change.key) || !is_cp(change.key)) return {};

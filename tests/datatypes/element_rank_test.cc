@@ -14,7 +14,7 @@
 #include "core/util/overloaded.h"
 #include "core/util/random.h"
 #include "datatypes/data_budget.h"
-#include "datatypes/rank_index.h"
+#include "datatypes/legacy/rank_index.h"
 #include "tests/datatypes/table_store.h"
 
 namespace capstan::test {
@@ -197,34 +197,6 @@ TEST_CASE("ranks: results and refusals do not depend on whether an index is buil
   CHECK(refusals > 300);
   CHECK(refusals < 2000);
   CHECK(!has_rank_index(plain, "z", DataType::kSortedSet));
-}
-
-TEST_CASE("ranks: repeated queries are right and cheap before the index is built") {
-  constexpr std::uint64_t kSize = 3000;
-  TableStore plain, indexed;
-  for (TableStore* store : {&plain, &indexed}) fill_collections(*store, kSize);
-  indexed.build_indexes();
-  const std::uint64_t plain_before = plain.rows.work(), indexed_before = indexed.rows.work();
-  Rng rng(4);
-  for (int step = 0; step < 3000; ++step) {
-    const std::string member = member_name(rng.below(2 * kSize));
-    const std::string number = std::to_string(rng.below(kSize));
-    const std::vector<CommandWords> commands{
-        {"zrank", "z", member},       {"zadd", "z", number, member},      {"zrem", "z", member},
-        {"zcount", "z", "0", number}, {"zrevrange", "z", number, number}, {"spop", "s", number},
-        {"sadd", "s", member},        {"hrandfield", "h", number}};
-    const CommandWords& command = commands[rng.below(commands.size())];
-    INFO("step ", step, ": ", command[0]);
-    REQUIRE(flattened(plain.run(command)) == flattened(indexed.run(command)));
-    for (TableStore* store : {&plain, &indexed}) {
-      if (step == 1000) store->rows.set_savepoint();
-      if (step == 1500) store->rows.roll_back();
-    }
-  }
-  CHECK(!has_rank_index(plain, "z", DataType::kSortedSet));
-  CHECK(plain.rows.work() - plain_before < 3 * (indexed.rows.work() - indexed_before));
-  plain.build_indexes();
-  CHECK(!plain.rows.interim_ranks());
 }
 
 TEST_CASE("ranks: a stored collection is indexed in bounded steps while it changes") {

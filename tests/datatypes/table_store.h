@@ -10,7 +10,7 @@
 #include "core/storage/memory_base.h"
 #include "core/util/check.h"
 #include "datatypes/data_command.h"
-#include "datatypes/rank_index.h"
+#include "datatypes/legacy/rank_index.h"
 
 namespace capstan::test {
 

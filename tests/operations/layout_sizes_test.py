@@ -18,13 +18,13 @@ def constants(path, *names):
     return [int(re.search(rf"\b{name} = (\d+)[,;]", text)[1]) for name in names]
 
 
-COUNTS = [1,
-          *constants("datatypes/list_index.cc", "kEndKeysKept", "kEndKeysRefilled", "kEndKeysMax"),
-          *constants("datatypes/rank_index.h", "kRankIndexKeepSize", "kRankIndexBuildSize",
-                     "kRankIndexEagerSize"),
+# A narrow element takes about 10 bytes, so these counts fill one page and two levels of pages.
+PAGE_BYTES, = constants("core/util/limits.h", "kCpPageBytes")
+COUNTS = [1, *range(PAGE_BYTES // 40, PAGE_BYTES // 4, PAGE_BYTES // 40), (PAGE_BYTES // 10) ** 2,
           *constants("datatypes/key_removal.h", "kInlineRemovalRows"),
           *constants("datatypes/data_elements.h", "kRowsAtOnce")]
-BYTES = [*constants("core/storage/lmdb_records.h", "kPrefix"),
+BYTES = [PAGE_BYTES, PAGE_BYTES // 2,
+         *constants("core/storage/lmdb_records.h", "kPrefix"),
          *constants("cp/state/now_row.h", "kInlineValueBytesMax"),
          *constants("datatypes/counted_tree.cc", "kNodeBytesMax", "kSplitBytesMax"),
          *constants("core/storage/sorted_run.h", "kRunRecordBytesMax")]

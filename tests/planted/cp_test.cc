@@ -26,6 +26,8 @@
 #include "tests/cp/state/dropped_keyspace.h"
 #include "tests/cp/state/layout_scenarios.h"
 #include "tests/cp/state/outdated_orphans.h"
+#include "tests/cp/state/pages/layout_twins.h"
+#include "tests/cp/state/pages/tree_model.h"
 #include "tests/cp/state/script_scenarios.h"
 
 namespace capstan::test {
@@ -182,6 +184,15 @@ TEST_CASE("mutants: a wrong count, a missed removal and an unconverted element a
     LayoutStore store;
     return watch_survives_many_removals(store);
   });
+}
+
+TEST_CASE("mutants: broken rules of pages and of the conversion to them are caught") {
+  using enum cp::Mutant;
+  check_caught(kMergeDropsBound, [] { return page_tree_matches_model(2); });
+  check_caught(kRollbackKeepsPages, refused_command_leaves_no_member);
+  check_caught(kBoundarySkipsRow, conversion_keeps_every_member);
+  check_caught(kPartKeepsRevision, watch_sees_the_last_write_to_pages);
+  check_caught(kPartCountedAsCollection, half_converted_set_counts_once);
 }
 
 TEST_CASE("mutants: a snapshot that drops acknowledged entries is caught") {

@@ -180,6 +180,7 @@ void draw_process_and_disk(Options& o, const OptionDraws& draw) {
 void draw_cp_settings(Options& o, const OptionDraws& draw) {
   o.compactions = draw.one_of("compactions", {0.0, 0.02, 0.1});
   o.sweep_changes = draw.one_of<std::size_t>("sweep_changes", {5, 50, kSweepChanges});
+  o.cp_page_bytes = draw.one_of<std::size_t>("cp_page_bytes", {1, 100, kCpPageBytes});
   const std::int64_t rule = draw.between("auto_compaction", 0, 3);
   if (rule == 0) {
     o.auto_compaction.keep_for = draw.one_of<Micros>("auto_keep_for", {500, 3'000}) * kMillisecond;
@@ -296,6 +297,7 @@ std::string to_text(const Options& o) {
   number("watch_all_max", o.watch_all_max);
   number("push_all_max", o.push_all_max);
   number("sweep_changes", o.sweep_changes);
+  number("cp_page_bytes", o.cp_page_bytes);
   number("range_slice_keys", o.range_slice_keys);
   number("compare_interval", o.compare_interval);
   number("auto_keep_for", o.auto_compaction.keep_for);

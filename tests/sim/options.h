@@ -82,6 +82,7 @@ struct Options {
   std::size_t watch_all_max = kWatchAllMembersMax, push_all_max = kDirectPushMembersMax;
 
   std::size_t sweep_changes = kSweepChanges;
+  std::size_t cp_page_bytes = kCpPageBytes;
   std::size_t range_slice_keys = kRangeSliceKeys;
   Micros compare_interval = kCompareInterval;
   CompactionRule auto_compaction;

@@ -176,6 +176,7 @@ void SimNode::tune_engine(EngineConfig& config) const {
   config.watches = options_.watches;
   config.log_window_bytes = options_.log_window_bytes;
   config.sweep_changes = options_.sweep_changes;
+  config.cp_page_bytes = options_.cp_page_bytes;
   config.range_slice_keys = options_.range_slice_keys;
   config.compare_interval = options_.compare_interval;
   if (number() < options_.quotas) config.quota_bytes = kSimQuotaBytes;

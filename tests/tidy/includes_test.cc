@@ -67,6 +67,12 @@ const std::map<std::string, Names> kMayInclude = {
     {"app", {"lab/commands"}},
 };
 
+// Two folders only group the files of their parents.
+std::string layer_of(const std::string& file) {
+  const fs::path folder = fs::path(file).parent_path();
+  return folder == "cp/state/pages" || folder == "datatypes/legacy" ? folder.parent_path() : folder;
+}
+
 bool may_include(const std::string& folder, const std::string& other) {
   return folder == other || std::ranges::any_of(kMayInclude.at(folder), [&](const auto& below) {
            return may_include(below, other);
@@ -140,8 +146,7 @@ TEST_CASE("tidy: a folder includes only the folders below it") {
   const std::vector<Include> includes = all_includes();
   REQUIRE(includes.size() > 100);  // or the walk found nothing to judge
   for (const Include& include : includes) {
-    const std::string folder = fs::path(include.file).parent_path();
-    const std::string named = fs::path(include.header).parent_path();
+    const std::string folder = layer_of(include.file), named = layer_of(include.header);
     CAPTURE(include.file);
     CAPTURE(include.header);
     REQUIRE(kMayInclude.contains(folder));

@@ -6,26 +6,12 @@
 #include <string>
 #include <vector>
 
-#include "datatypes/rank_index.h"
+#include "datatypes/legacy/rank_index.h"
 #include "tests/cp/engine/cp_cluster.h"
 #include "tests/cp/state/layout_scenarios.h"
 
 namespace capstan::test {
 namespace {
-
-std::string flattened(const DataResult& result) {
-  const Overloaded text{[](std::monostate) { return std::string("nil"); },
-                        [](std::int64_t number) { return std::to_string(number); },
-                        [](double number) { return score_text(number); },
-                        [](const std::string& value) { return value; },
-                        [](const std::vector<DataResult>& items) {
-                          std::string all = "[";
-                          for (const DataResult& item : items) all += flattened(item) + ",";
-                          return all;
-                        },
-                        [](const auto& other) { return other.text; }};
-  return std::visit(text, result.value);
-}
 
 LayoutStore::Words any_layout_command(Rng& rng) {
   constexpr std::array kSizes{0UL, 9UL, kInlineValueBytesMax, kInlineValueBytesMax + 1, 5'000UL};

@@ -7,7 +7,7 @@
 
 #include "core/util/random.h"
 #include "datatypes/key_removal.h"
-#include "datatypes/rank_index.h"
+#include "datatypes/legacy/rank_index.h"
 #include "engine/request_check.h"
 #include "tests/cp/state/machine_store.h"
 #include "tests/support/request_ops.h"

@@ -15,6 +15,20 @@
 
 namespace capstan::test {
 
+inline std::string flattened(const DataResult& result) {
+  const Overloaded text{[](std::monostate) { return std::string("nil"); },
+                        [](std::int64_t number) { return std::to_string(number); },
+                        [](double number) { return score_text(number); },
+                        [](const std::string& value) { return value; },
+                        [](const std::vector<DataResult>& items) {
+                          std::string all = "[";
+                          for (const DataResult& item : items) all += flattened(item) + ",";
+                          return all;
+                        },
+                        [](const auto& other) { return other.text; }};
+  return std::visit(text, result.value);
+}
+
 struct LayoutStore : MachineStore {
   using Words = std::vector<std::string>;
 
@@ -24,6 +38,7 @@ struct LayoutStore : MachineStore {
     machine.apply(encode_command(WallTime{ms * kMillisecond, ms * kMillisecond}), {1});
   }
   void upgrade() { machine.apply(encode_command(LayoutUpgrade{}), {1}); }
+  void upgrade_to_pages() { machine.apply(encode_command(LayoutUpgrade{true}), {1}); }
   DataResult call(const Words& words) {
     const Applied done = run(TxnRequest{{}, {{DataRequest{words}}}, {}, true});
     return std::get<DataResult>(std::get<TxnResult>(done.body).responses.at(0).result);

@@ -1,4 +1,4 @@
-#include "datatypes/rank_index.h"
+#include "datatypes/legacy/rank_index.h"
 
 #include <doctest/doctest.h>
 
@@ -9,8 +9,6 @@
 #include <variant>
 #include <vector>
 
-#include "ap/engine/engine.h"
-#include "core/util/random.h"
 #include "datatypes/element.h"
 #include "tests/support/memory_node.h"
 
@@ -61,66 +59,11 @@ TEST_CASE("rank index: both engines build it in the background, at cluster versi
   }
 }
 
-// Cluster version 1 never stores an index, so the tree in memory has to last.
-TEST_CASE("rank index: AP writes keep the tree of a collection that has no stored index") {
-  constexpr std::size_t kMembers = 4000;
-  MemoryNode node(Mode::kAp);
-  node.config.versions = {ClusterVersion::k1, ClusterVersion::k1};
-  node.start();
-  REQUIRE(node.settle());
-  const auto run = [&](const std::vector<std::vector<std::string>>& commands) {
-    TxnRequest txn;
-    txn.in_order = true;
-    for (const auto& args : commands) txn.success.push_back({DataRequest{args}});
-    const Reply reply = node.ask(std::move(txn));
-    const auto& last = std::get<TxnResult>(reply.body).responses.back();
-    return std::get<std::int64_t>(std::get<DataResult>(last.result).value);
-  };
-  std::vector<std::string> model, add{"zadd", "z"};
-  for (std::size_t i = 0; i < kMembers; ++i) {
-    add.insert(add.end(), {std::to_string(i), model.emplace_back("m" + std::to_string(i))});
-  }
-  run({add});
-  Rng rng(1);
-  const Table& rows = node.machine().ap_engine()->rows();
-  const std::uint64_t loaded = rows.work();
-  CHECK(run({{"zrank", "z", model[kMembers / 2]}}) == kMembers / 2);
-  const std::uint64_t scan_work = rows.work() - loaded;
-  for (int round = 0; round < 100; ++round) {
-    CAPTURE(round);
-    const std::uint64_t before = rows.work();
-    const std::size_t rank = model.size() / 3 + rng.below(model.size() / 3);
-    const std::string place = std::to_string(rank);
-    const auto expected = static_cast<std::int64_t>(rank);
-    if (round % 3 == 0) {
-      CHECK(run({{"zremrangebyrank", "z", place, place}}) == 1);
-    } else if (round % 3 == 1) {
-      CHECK(run({{"zrem", "z", model[rank]}, {"zrank", "z", model[rank + 1]}}) == expected);
-    } else {
-      CHECK(run({{"sadd", "other", "x"}, {"zrem", "z", model[rank]}}) == 1);
-    }
-    model.erase(model.begin() + expected);
-    CHECK(run({{"zrank", "z", model[rank]}}) == expected);
-    if (round >= 10) CHECK(rows.work() - before < scan_work / 4);
-  }
-
-  // The first queries of another collection are in one transaction, between two writes.
-  add[1] = "y";
-  run({add});
-  std::vector<std::vector<std::string>> queries(200, {"zrank", "y", "m2000"});
-  queries.front() = {"zrem", "y", "m0"};
-  queries[100] = {"zrem", "y", "m1"};
-  const std::uint64_t before = rows.work();
-  CHECK(run(queries) == 1998);
-  CHECK(rows.work() - before < 20 * scan_work);
-  CHECK(run({{"zrank", "y", "m2"}}) == 0);
-}
-
 TEST_CASE("rank index: an idle node finishes an index that exceeds its memtable") {
   for (const Mode mode : {Mode::kCp, Mode::kAp}) {
     INFO("CP: ", mode == Mode::kCp);
     MemoryNode node(mode);
-    node.config.engine.stores_keys = false;  // the pages of an AP key need no index
+    node.config.versions = {ClusterVersion::k4, ClusterVersion::k4};  // pages need no index
     node.config.engine.checkpoint_interval = kSecond / 10;
     node.config.engine.checkpoint_table_bytes = 1;  // so that the last step is stored too
     node.start();

@@ -21,7 +21,7 @@
 
 namespace capstan {
 
-// Whether this index and datatypes/list_index.h may be written.
+// Whether this index and datatypes/legacy/list_index.h may be written.
 bool has_version_4_indexes(const Table& table);
 // Does a bounded part of the build, and returns false if there was none. Requires cluster
 // version 4.
@@ -31,6 +31,8 @@ void update_type_index(Table& table, ByteView collection, bool exists);
 // False only if no key has a generation row (datatypes/key_removal.h), which is the usual case.
 bool may_have_generations(const Table& table);
 std::string type_index_row(ByteView collection);
+// Requires that no collection is indexed.
+void erase_type_index(Table& table);
 
 // The sizes of a key's collections. The object is valid until one of them is created.
 class CollectionSizes {
@@ -40,6 +42,11 @@ class CollectionSizes {
 
   // A command passes DataStore::table() each time, so its charges do not depend on the index.
   std::uint64_t of(const Table& table, DataType type);
+  // The view is valid until the next call.
+  ByteView name(DataType type) {
+    name_.back() = static_cast<char>(type);
+    return name_;
+  }
 
  private:
   std::string name_;

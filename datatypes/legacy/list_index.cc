@@ -1,4 +1,4 @@
-#include "datatypes/list_index.h"
+#include "datatypes/legacy/list_index.h"
 
 #include <algorithm>
 #include <array>
@@ -8,8 +8,8 @@
 #include "core/util/coding.h"
 #include "core/util/concat.h"
 #include "datatypes/element.h"
-#include "datatypes/rank_index.h"
-#include "datatypes/type_index.h"
+#include "datatypes/legacy/rank_index.h"
+#include "datatypes/legacy/type_index.h"
 
 namespace capstan {
 namespace {

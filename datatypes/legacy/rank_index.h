@@ -33,12 +33,15 @@ inline constexpr std::size_t kRankIndexBuildSize = 128;
 inline constexpr std::size_t kRankIndexKeepSize = 64;
 
 CountedTree rank_tree(ByteView collection);
-// nullopt: the collection has no complete index. For a list, use datatypes/list_index.h.
+// nullopt: the collection has no complete index. For a list, use datatypes/legacy/list_index.h.
 std::optional<CountedTree> rank_index_of(const Table& table, ByteView collection);
 
 // The sort keys of a collection have changed. The edits must strictly ascend, and the collection's
 // tally must include them already.
 void update_rank_index(Table& table, ByteView collection, std::span<const CountedTree::Edit> edits);
+
+// Erases the last rows of the builder below, after the last collection has left the rows.
+void erase_index_progress(Table& table);
 
 class RankIndexBuilder {
  public:
@@ -49,7 +52,7 @@ class RankIndexBuilder {
       : table_(table), element_space_(element_space), is_tombstone_(is_tombstone) {}
 
   // Does a few milliseconds of work. Returns false if there was none. Requires cluster version 2.
-  // From version 4, it also builds datatypes/type_index.h.
+  // From version 4, it also builds datatypes/legacy/type_index.h.
   bool step(ClusterVersion version = ClusterVersion::k2);
 
  private:

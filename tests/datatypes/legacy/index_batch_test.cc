@@ -1,4 +1,4 @@
-#include "datatypes/index_batch.h"
+#include "datatypes/legacy/index_batch.h"
 
 #include <doctest/doctest.h>
 
@@ -12,7 +12,7 @@
 #include "core/storage/memory_base.h"
 #include "core/util/random.h"
 #include "datatypes/element.h"
-#include "datatypes/rank_index.h"
+#include "datatypes/legacy/rank_index.h"
 
 namespace capstan {
 namespace {

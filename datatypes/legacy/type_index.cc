@@ -1,4 +1,4 @@
-#include "datatypes/type_index.h"
+#include "datatypes/legacy/type_index.h"
 
 #include <algorithm>
 #include <cstddef>
@@ -93,6 +93,12 @@ void update_type_index(Table& table, ByteView collection, bool exists) {
   }
   if (exists) types.insert(std::ranges::lower_bound(types, type), type);
   types.empty() ? table.erase(Space::kTally, row) : table.put(Space::kTally, row, types);
+}
+
+void erase_type_index(Table& table) {
+  for (const ByteView row : {kTypeIndexProgress, kGenerationCount}) {
+    if (table.total(row[0])) table.erase(Space::kTally, row);
+  }
 }
 
 std::uint64_t CollectionSizes::of(const Table& table, DataType type) {

@@ -1,4 +1,4 @@
-#include "datatypes/index_batch.h"
+#include "datatypes/legacy/index_batch.h"
 
 #include <algorithm>
 #include <array>
@@ -6,7 +6,7 @@
 
 #include "core/util/concat.h"
 #include "datatypes/element.h"
-#include "datatypes/rank_index.h"
+#include "datatypes/legacy/rank_index.h"
 
 namespace capstan {
 namespace {

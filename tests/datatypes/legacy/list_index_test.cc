@@ -1,4 +1,4 @@
-#include "datatypes/list_index.h"
+#include "datatypes/legacy/list_index.h"
 
 #include <doctest/doctest.h>
 
@@ -8,8 +8,8 @@
 #include <vector>
 
 #include "core/util/random.h"
-#include "datatypes/index_batch.h"
-#include "datatypes/type_index.h"
+#include "datatypes/legacy/index_batch.h"
+#include "datatypes/legacy/type_index.h"
 #include "tests/datatypes/table_store.h"
 
 namespace capstan::test {

@@ -1,4 +1,4 @@
-#include "datatypes/type_index.h"
+#include "datatypes/legacy/type_index.h"
 
 #include <doctest/doctest.h>
 

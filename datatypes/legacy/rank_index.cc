@@ -1,4 +1,4 @@
-#include "datatypes/rank_index.h"
+#include "datatypes/legacy/rank_index.h"
 
 #include <algorithm>
 #include <utility>
@@ -6,9 +6,8 @@
 
 #include "core/util/concat.h"
 #include "datatypes/element.h"
-#include "datatypes/interim_ranks.h"
-#include "datatypes/list_index.h"
-#include "datatypes/type_index.h"
+#include "datatypes/legacy/list_index.h"
+#include "datatypes/legacy/type_index.h"
 
 namespace capstan {
 namespace {
@@ -64,7 +63,6 @@ void update_rank_index(Table& table, ByteView collection,
     return ListIndex(table, collection).apply(table, edits);
   }
   table.summaries().erase(collection);
-  InterimRanks::update(table, collection, edits);
   if (!gets_index_when_large(collection)) return;
   const std::size_t size = tally_of(table, collection);
   if (size + edits.size() < kRankIndexKeepSize) return;  // it was too small before the edits too
@@ -85,6 +83,11 @@ void update_rank_index(Table& table, ByteView collection,
   }
 }
 
+void erase_index_progress(Table& table) {
+  erase_type_index(table);
+  if (table.get(Space::kTally, kRankBuildPrefix)) table.erase(Space::kTally, kRankBuildPrefix);
+}
+
 void RankIndexBuilder::schedule_requested() {
   for (const std::string& collection : table_.take_index_requests()) {
     if (gets_index_when_large(collection) && tally_of(table_, collection) >= kRankIndexBuildSize &&
@@ -102,7 +105,6 @@ bool RankIndexBuilder::step(ClusterVersion version) {
     if (table_.prepare_scan(Space::kTally)) build_pending();
     return true;
   }
-  table_.interim_ranks().reset();
   if (next_collection_.empty()) return indexed_types;
   if (table_.prepare_scan(Space::kTally)) schedule_stored_collections();
   return true;
