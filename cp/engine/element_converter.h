@@ -8,6 +8,8 @@
 // Invariant: at most one purge step is on the disk thread, and none starts during an install.
 #pragma once
 
+#include <cstddef>
+
 #include "cp/engine/context.h"
 #include "cp/engine/log_writer.h"
 #include "cp/engine/space_monitor.h"
@@ -32,6 +34,8 @@ class ElementConverter {
   LogWriter& log_;
   bool purging_ = false;
   Micros rests_until_ = 0;
+  std::size_t table_bytes_ = 0;  // at the last step
+  std::size_t moved_bytes_ = 0;  // that the steps have added to the active memtable
 };
 
 }  // namespace capstan::cp

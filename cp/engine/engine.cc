@@ -546,6 +546,7 @@ void Engine::State::describe(StatusResult& status) const {
   // A suspended command may have added expiring keys that `keys` does not count yet.
   status.expiring_keys = std::min(data::expiring_keys(table), status.keys);
   status.databases = database_sizes(table);
+  status.unconverted_stores = !ctx.is_witness() && !machine.mvcc().live().pages().is_complete();
   status.table_bytes = table.bytes();
   status.base_bytes = ctx.base.bytes_used();
   status.base_live_bytes = ctx.base.bytes_live();

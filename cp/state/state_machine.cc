@@ -297,11 +297,11 @@ Applied StateMachine::apply_command(const Command& command, bool has_scripts, Te
   }
   out.revision = revision();
   if (out.refusal) return out;
-  outcomes_.applied(command.id);
-  if (command.request_id.empty()) return out;
+  const bool refused = out.revision == before && has_error(out.body);
+  // The fingerprint covers the outcomes, and a member of cluster version 4 counts an error as one.
+  if (!refused || !mvcc_.uses_pages()) outcomes_.applied(command.id);
   // Who repeats what was refused must not hear that it was done.
-  const bool refused = has_error(out.body) && out.revision == before;
-  if (!refused) remember(command, out);
+  if (!refused && !command.request_id.empty()) remember(command, out);
   return out;
 }
 

@@ -235,4 +235,36 @@ def all_keyspaces_fit_address_space(cluster, gibibytes):
     wait_readable(node, keys)
 
 
+@case([DEFAULT_CP, DEFAULT_AP], [8, 900], sample=lambda _, value_bytes: value_bytes == 900)
+def data_of_version_4_converts_on_a_disk_with_30_percent_free(placement, value_bytes):
+    """One large hash holds half of the data, and small hashes hold the rest."""
+    flags = ["--wal-segment-bytes=1MiB", "--free-bytes-min=4MiB"]
+    with on_small_volumes(placement, 1, 1, [*flags, "--max-cluster-version=4"]) as (cluster, disks):
+        node, value, keys = cluster.nodes[0], "v" * value_bytes, 0
+
+        def free_share():
+            space = os.statvfs(disks[0])
+            return space.f_bavail / space.f_blocks
+
+        def fields(first):
+            return [x for field in range(first, first + 20) for x in (f"{field:08}", value)]
+
+        while free_share() > 0.33:
+            batch = range(keys, keys + 40_000 // (value_bytes + 60))
+            node.pipeline(("HSET", key, *fields(20 * i)) for i in batch for key in ("large", i))
+            keys = batch.stop
+            cluster.restart()  # with a checkpoint
+        cluster.stop()
+        fill(disks[0], leave=min(int(free_share() * 96 * MIB), 96 * MIB * 3 // 10))
+        node.flags = flags
+        cluster.start()
+        eventually_equal(lambda: node.check_running() and node.status()["unconverted_stores"], 0)
+        cluster.restart()
+        assert_equal(node.pipeline([("HLEN", "large"), ("DBSIZE",), ("SET", "new", "v")]),
+                     [20 * keys, keys + 1, "OK"])
+        sample = [("HMGET", key, *fields(20 * i)[::2]) for i in range(0, keys, 7)
+                  for key in ("large", i)]
+        assert_equal(node.pipeline(sample), [[value] * 20] * len(sample))
+
+
 main(jobs=2)

@@ -10,9 +10,9 @@ from cluster import (HOST, MODES, NEWEST_VERSION, Cluster, assert_equal, case, e
 from real_etcd import Etcd
 from resp_wire import Connection, redis_server
 
-# A CP element of up to 1,024 bytes is stored in its row. A stream entry adds 4 bytes here.
+# A CP element of up to 1,024 bytes is stored in its page. A stream entry adds 4 bytes here.
 VALUE_SIZES = [0, 1, 63, 64, 1_020, 1_021, 1_024, 1_025, 9_000]
-# An end of a list holds up to 24 positions, keeps 4 and is refilled with 20.
+# Below version 5, an end of a list holds up to 24 positions, keeps 4 and is refilled with 20.
 BATCH_SIZES = [1, 1, 1, 1, 4, 5, 20, 21, 24, 25, 49, 150]
 CONTENTS = [[b"lrange", b"list", b"0", b"-1"], [b"hmget", b"hash", b"0", b"1", b"2"]]
 
@@ -43,26 +43,32 @@ def compare(node, redis, commands):
             assert ours == theirs, f"{words!r:.200}: {ours!r:.300} != {theirs!r:.300}"
 
 
-@case(MODES)
-def collections_agree_with_redis_through_the_upgrade(mode):
+@case(MODES, [3, 4])
+def collections_agree_with_redis_through_the_upgrade(mode, version):
     rng = random.Random(1)
     fields = [b"%d" % i for i in range(40_000)]
-    fill = [[b"hset", b"large", *(x for field in fields for x in (field, field))]]
-    check = [[b"hmget", b"large", *fields], *CONTENTS]
+    fill = [[b"hset", b"large", *(x for field in fields for x in (field, field))],
+            [b"zadd", b"board", *(x for field in fields for x in (b"1" + field[::-1], field))]]
+    check = [[b"zrank", b"board", b"777"], [b"zrevrange", b"board", b"20000", b"20100"],
+             [b"hmget", b"large", *fields], *CONTENTS]
     with (redis_server() as port, closing(Connection(port)) as redis,
           Cluster(mode, size=1, start=False) as cluster):
         node = cluster.nodes[0]
-        node.flags = ["--max-cluster-version=3"]
+        node.flags = [f"--max-cluster-version={version}"]
         cluster.start()
         compare(node, redis, [*fill, *collection_commands(rng, mode, range(500))])
-        assert_equal(node.status()["cluster_version"], 3)
+        status = node.status()
+        assert_equal([status["cluster_version"], status["unconverted_stores"]], [version, 1])
         node.flags = []
         cluster.restart()
         eventually_equal(lambda: node.status()["cluster_version"], NEWEST_VERSION)
         cluster.crash_and_restart()  # the conversion of `large` takes about a second
         compare(node, redis, [*check, *collection_commands(rng, mode, range(500, 2_500))])
+        while node.status()["unconverted_stores"] > 0:
+            compare(node, redis, [[b"zincrby", b"board", b"7", rng.choice(fields)], *check[:2]])
         if mode == "cp":
-            wait_until(lambda: "elements_converted" in node.log(), "the conversion")
+            assert "collections_converted" in node.log()
+            assert ("elements_converted" in node.log()) == (version == 3)
             node.api("compact", revision=node.status()["revision"], physical=True)
         cluster.checkpoint()
         cluster.crash_and_restart()

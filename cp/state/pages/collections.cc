@@ -166,7 +166,7 @@ void Collections::row_changed(ByteView name, const std::optional<std::string>& w
   } else {
     element_changed(table_, name, was, is, revision);
   }
-  if ((!was && !is) || !pages_.is_started() || name < kFirstPagedName) return;
+  if ((!was && !is) || !pages_.is_started() || !can_be_paged(name)) return;
   const ByteView collection = collection_prefix(name);
   if (in_pages(collection) == nullptr) return;
   pages_.set_revision(collection, revision);

@@ -2,10 +2,10 @@
 
 #include <algorithm>
 #include <cstring>
-#include <iterator>
 #include <span>
 
 #include "core/util/check.h"
+#include "core/util/concat.h"
 
 namespace capstan::cp {
 namespace {
@@ -26,19 +26,22 @@ char* write_entry_field(char* out, ByteView field) {
 }  // namespace
 
 void EntryPage::assign(ByteView bytes) {
-  constexpr std::size_t kSpareBytes = 128, kSmallEntryBytes = 12, kReservedEntriesMax = 128;
+  constexpr std::size_t kSpareBytes = 128, kUsualEntriesMax = 64;
   bytes_.clear();
-  bytes_.reserve(bytes.size() + kSpareBytes);
-  bytes_.append(bytes);
   starts_.clear();
-  starts_.reserve(std::min(bytes_.capacity() / kSmallEntryBytes, kReservedEntriesMax));
-  Reader in(bytes);
-  while (in.left() > 0 && in.ok()) {
-    starts_.push_back(static_cast<std::uint32_t>(bytes.size() - in.left()));
-    in.bytes();
-    in.bytes();
+  if (bytes.empty()) return;
+  if (bytes_.capacity() < bytes.size()) bytes_.reserve(bytes.size() + kSpareBytes);
+  append_all(bytes_, bytes);
+  starts_.reserve(kUsualEntriesMax);
+  // The zero byte behind the copy ends any length.
+  const char *at = bytes_.data(), *const end = at + bytes_.size();
+  while (at < end) {
+    starts_.push_back(static_cast<std::uint32_t>(at - bytes_.data()));
+    at = field_at(at).end();
+    CAPSTAN_ASSERT(at < end);
+    at = field_at(at).end();
   }
-  CAPSTAN_ASSERT(in.ok());
+  CAPSTAN_ASSERT(at == end);
 }
 
 std::size_t EntryPage::lower_bound(ByteView name, std::size_t first) const {

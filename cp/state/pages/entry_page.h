@@ -10,7 +10,7 @@
 #include <string>
 #include <vector>
 
-#include "core/util/coding.h"
+#include "core/util/types.h"
 
 namespace capstan::cp {
 
@@ -24,12 +24,8 @@ class EntryPage {
   std::size_t bytes_before(std::size_t at) const {
     return at < size() ? starts_[at] : bytes_.size();
   }
-  ByteView name(std::size_t at) const { return reader(at).bytes(); }
-  ByteView value(std::size_t at) const {
-    Reader in = reader(at);
-    in.bytes();
-    return in.bytes();
-  }
+  ByteView name(std::size_t at) const { return field_at(bytes_.data() + starts_[at]); }
+  ByteView value(std::size_t at) const { return field_at(name(at).end()); }
   // The first position from `first` on whose name is not less than `name`.
   std::size_t lower_bound(ByteView name, std::size_t first = 0) const;
 
@@ -43,8 +39,14 @@ class EntryPage {
   EntryPage split_off(std::size_t at);
 
  private:
-  Reader reader(std::size_t at) const {
-    return Reader({bytes_.data() + starts_[at], bytes_.size() - starts_[at]});
+  // Every search decodes these lengths, so they are not checked again after assign().
+  static ByteView field_at(const char* at) {
+    std::size_t size = 0;
+    for (int shift = 0;; shift += 7) {
+      const auto byte = static_cast<std::uint8_t>(*at++);
+      size |= std::size_t{byte & 0x7fU} << shift;
+      if (byte < 0x80) return {at, size};
+    }
   }
   // Gives `size` bytes to [begin, end), which lies before the entry `next`. Returns their address.
   char* resize(std::size_t begin, std::size_t end, std::size_t size, std::size_t next);

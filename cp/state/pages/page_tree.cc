@@ -12,6 +12,7 @@
 #include <utility>
 
 #include "core/util/check.h"
+#include "core/util/concat.h"
 #include "core/util/sliced_task.h"
 #include "cp/raft/mutants.h"
 
@@ -68,22 +69,23 @@ void PageTree::load(ByteView row_prefix, ByteView root, std::size_t size) {
   decode(root_, in.raw(in.left()));
   CAPSTAN_ASSERT(in.done() && (root_.is_inner || root_.page.size() == size));
   size_ = size;
-  loaded_bytes_ = unsaved_bytes_ = 0;
+  unsaved_bytes_ = 0;
   freed_.clear();
 }
 
-std::string PageTree::row_name(std::uint64_t page) const {
-  std::string name(row_prefix_);
-  put_varint(name, page);
-  return name;
+ByteView PageTree::row_name(std::uint64_t page) const {
+  row_name_.clear();
+  append_all(row_name_, row_prefix_);
+  put_varint(row_name_, page);
+  return row_name_;
 }
 
 // The read limit of a request counts the entries that it uses, and not their neighbors.
 std::unique_ptr<PageTree::Node> PageTree::read(std::uint64_t page) const {
   auto node = std::make_unique<Node>();
-  table_.show(kPageSpace, row_name(page), [&](ByteView row) {
+  store_.table.show(kPageSpace, row_name(page), [&](ByteView row) {
     decode(*node, row);
-    table_.add_work(0 - row.size());
+    store_.table.add_work(0 - row.size());
   });
   CAPSTAN_ASSERT(node->page.size() > 0);
   node->number = page;
@@ -95,13 +97,13 @@ PageTree::Node& PageTree::child(Node& parent, std::size_t at) const {
   std::unique_ptr<Node>& node = parent.children[at];
   if (node) return *node;
   node = read(link_at(parent, at).page);
-  loaded_bytes_ += kLoadedPageOverhead + node->page.bytes().size();
+  store_.loaded_bytes += kLoadedPageOverhead + node->page.bytes().size();
   return *node;
 }
 
 void PageTree::save(std::string& out) {
   CAPSTAN_ASSERT(!SlicedTask::can_suspend());
-  for (const std::uint64_t page : freed_) table_.erase(kPageSpace, row_name(page));
+  for (const std::uint64_t page : freed_) store_.table.erase(kPageSpace, row_name(page));
   freed_.clear();
   save_children(root_);
   unsaved_bytes_ = 0;
@@ -115,28 +117,19 @@ void PageTree::save_children(Node& node) {
   for (const std::unique_ptr<Node>& below : node.children) {
     if (!below || !below->leads_to_change) continue;
     if (below->is_changed) {
-      encoded_.assign(1, below->is_inner ? '\1' : '\0').append(below->page.bytes());
-      table_.put(kPageSpace, row_name(below->number), encoded_);
+      encoded_.clear();
+      append_all(encoded_, ByteView(below->is_inner ? "\1" : "\0", 1), below->page.bytes());
+      store_.table.put(kPageSpace, row_name(below->number), encoded_);
       below->has_row = true;
     }
     save_children(*below);
   }
 }
 
-// Most searches pass the same few inner pages, so the leaves go first.
-void PageTree::release_unchanged() {
-  if (release_below(root_, false) > kLoadedBytesMax) release_below(root_, true);
-  loaded_bytes_ = 0;
-}
-
-// Returns the bytes that stay loaded.
-std::size_t PageTree::release_below(Node& node, bool also_inner) {
-  std::size_t kept = kLoadedPageOverhead + node.page.bytes().size();
+void PageTree::release_below(Node& node) {
   for (std::unique_ptr<Node>& below : node.children) {
-    if (below && !below->leads_to_change && (also_inner || !below->is_inner)) below.reset();
-    if (below) kept += release_below(*below, also_inner);
+    if (below) below->leads_to_change ? release_below(*below) : below.reset();
   }
-  return kept;
 }
 
 // ---- Reading ------------------------------------------------------------------------------------
@@ -255,7 +248,7 @@ void PageTree::count_on_path(int by) {
 }
 
 bool PageTree::is_overfull(const Node& node) const {
-  return node.page.bytes().size() > page_bytes_ &&
+  return node.page.bytes().size() > store_.page_bytes &&
          node.page.size() >= 2 * (node.is_inner ? kSplitChildrenMin : 1);
 }
 
@@ -301,7 +294,7 @@ void PageTree::split(Node& parent, std::size_t at, std::optional<std::size_t> ed
     for (std::size_t n = 0; n < right->page.size(); ++n) moved += link_at(*right, n).count;
   }
   for (Node* node : {&parent, &left, right.get()}) touch(*node);
-  loaded_bytes_ += kLoadedPageOverhead + page_bytes_;
+  store_.loaded_bytes += kLoadedPageOverhead + store_.page_bytes;
   set_link(parent, at, {left.number, link_at(parent, at).count - moved});
   parent.page.insert(at + 1, bound, {});
   set_link(parent, at + 1, {right->number, moved});
@@ -320,7 +313,7 @@ void PageTree::erase_found() {
   for (std::size_t depth = path_.size() - 1; depth > 0; --depth) {
     const std::size_t after = path_[depth].node->page.bytes().size();
     const auto [parent, at] = path_[depth - 1];
-    const bool has_become_small = after < page_bytes_ / 4 && before >= page_bytes_ / 4;
+    const bool has_become_small = after < store_.page_bytes / 4 && before >= store_.page_bytes / 4;
     before = parent->page.bytes().size();
     if (after == 0) {
       remove_child(*parent, at);
@@ -338,7 +331,7 @@ bool PageTree::merge(Node& parent, std::size_t left) {
   Node &first = child(parent, left), &second = child(parent, left + 1);
   const ByteView bound = first.is_inner ? parent.page.name(left + 1) : ByteView();
   const std::size_t bytes = first.page.bytes().size() + bound.size() + second.page.bytes().size();
-  if (bytes > page_bytes_ / 4 * 3) return false;
+  if (bytes > store_.page_bytes / 4 * 3) return false;
   if (first.is_inner && !Mutants::on(Mutant::kMergeDropsBound)) second.page.set_name(0, bound);
   touch(first);
   first.page.append(second.page);

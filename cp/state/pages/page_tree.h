@@ -22,18 +22,26 @@
 #include <vector>
 
 #include "core/storage/table.h"
+#include "core/util/coding.h"
 #include "cp/state/pages/entry_page.h"
 
 namespace capstan::cp {
 
 inline constexpr Space kPageSpace = Space::kTally;
 
+// What the trees of one table share.
+struct PageStore {
+  Table& table;
+  std::size_t page_bytes;
+  std::size_t loaded_bytes = 0;  // the trees add to it, and their owner resets it
+};
+
 class PageTree {
  public:
   // Starts to load a row, and returns true if it can be read now (engine/row_loader.h).
   using LoadRow = std::function<bool(Space, ByteView)>;
 
-  PageTree(Table& table, std::size_t page_bytes) : table_(table), page_bytes_(page_bytes) {}
+  explicit PageTree(PageStore& store) : store_(store) {}
 
   // `root` is from save(), or empty for a new tree. No other row may begin with `row_prefix`, which
   // must outlive the next load().
@@ -41,10 +49,9 @@ class PageTree {
   // Stores the changed pages, and appends the root to `out`.
   void save(std::string& out);
   std::size_t unsaved_bytes() const { return unsaved_bytes_; }
-  // Bounds the memory of the unchanged pages. No walk may be in progress.
-  void release_pages() {
-    if (loaded_bytes_ > kLoadedBytesMax) release_unchanged();
-  }
+  // Frees the pages without changes. No walk may be in progress.
+  void release_pages() { release_below(root_); }
+  bool has_pages() const { return root_.is_inner; }
 
   std::size_t size() const { return size_; }
   // The view is valid until the next call of any function.
@@ -64,8 +71,6 @@ class PageTree {
   bool prefetch(ByteView name, const LoadRow& load) const;
 
  private:
-  static constexpr std::size_t kLoadedBytesMax = std::size_t{1} << 20;
-
   struct Node {
     // An inner entry is a lower bound and a Link. The first has an empty name.
     EntryPage page;
@@ -88,7 +93,7 @@ class PageTree {
   static void set_link(Node& parent, std::size_t at, Link link);
   static std::size_t position_for(const Node& parent, ByteView name);
   static void decode(Node& node, ByteView row);
-  std::string row_name(std::uint64_t page) const;
+  ByteView row_name(std::uint64_t page) const;
   std::unique_ptr<Node> read(std::uint64_t page) const;
   Node& child(Node& parent, std::size_t at) const;
   void descend(ByteView name) const;
@@ -104,18 +109,16 @@ class PageTree {
   void remove_child(Node& parent, std::size_t at);
   void shrink_root();
   void save_children(Node& node);
-  void release_unchanged();
-  static std::size_t release_below(Node& node, bool also_inner);
+  static void release_below(Node& node);
 
-  Table& table_;
-  std::size_t page_bytes_;
+  PageStore& store_;
   ByteView row_prefix_;
+  mutable std::string row_name_;  // reused
   mutable Node root_;
   std::size_t size_ = 0;
   std::uint64_t last_page_ = 0;
   mutable std::vector<Step> path_;  // to the position of the last search
   mutable bool is_found_ = false;
-  mutable std::size_t loaded_bytes_ = 0;  // since the last release
   std::size_t unsaved_bytes_ = 0;
   std::vector<std::uint64_t> freed_;  // their rows still exist
   std::string encoded_;               // reused by save()

@@ -64,8 +64,8 @@ void PagedKey::Head::parse(ByteView row) {
 }
 
 void PagedKey::load(ByteView head_name, ByteView row) {
-  page_prefix_.resize(1);
-  page_prefix_ += head_name;
+  page_prefix_.clear();
+  append_all(page_prefix_, "P", head_name);
   head_.parse(row);
   std::size_t entries = 0;
   for (const Collection& one : head_.collections) {

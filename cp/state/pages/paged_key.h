@@ -60,7 +60,7 @@ class PagedKey {
   // The views are valid during the call. Returns false to stop.
   using ElementVisitor = std::function<bool(ByteView name, const NowRow& row)>;
 
-  PagedKey(Table& table, std::size_t page_bytes) : table_(table), tree_(table, page_bytes) {}
+  explicit PagedKey(PageStore& store) : table_(store.table), tree_(store) {}
   PagedKey(const PagedKey&) = delete;
   PagedKey& operator=(const PagedKey&) = delete;
 
@@ -70,8 +70,9 @@ class PagedKey {
   bool is_changed() const { return is_changed_; }
   std::size_t unsaved_bytes() const { return tree_.unsaved_bytes(); }
   void release_pages() { tree_.release_pages(); }
+  bool has_pages() const { return tree_.has_pages(); }
 
-  ByteView name() const { return ByteView(page_prefix_).substr(1); }
+  ByteView name() const { return {page_prefix_.data() + 1, page_prefix_.size() - 1}; }
   std::span<const Collection> collections() const { return head_.collections; }
   // Null if the collection is empty.
   const Collection* collection(ByteView name) const;

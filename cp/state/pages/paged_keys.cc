@@ -6,6 +6,7 @@
 
 #include "core/util/check.h"
 #include "core/util/concat.h"
+#include "core/util/hash.h"
 #include "datatypes/element.h"
 
 namespace capstan::cp {
@@ -29,7 +30,7 @@ void count_paged_generation(Table& table, bool exists) {
 void PagedKeys::set_page_bytes(std::size_t bytes) {
   save();
   close_all();
-  page_bytes_ = bytes;
+  store_.page_bytes = bytes;
 }
 
 void PagedKeys::load() {
@@ -54,36 +55,42 @@ bool PagedKeys::may_have_generations() const {
 
 void PagedKeys::close_all() {
   edited_.reset();
-  read_ = {};
+  release_memory();
 }
 
-// No name of a head begins another.
-PagedKeys::Slot* PagedKeys::find_open(ByteView name) const {
-  if (edited_ && name.starts_with(edited_->name())) return &edited_;
-  for (Slot& slot : read_) {
-    if (slot && name.starts_with(slot->name())) return &slot;
-  }
-  return nullptr;
+// A walk keeps its own key, with its pages.
+void PagedKeys::release_memory() const {
+  small_ = spare_ = nullptr;
+  large_.clear();
+  last_ = &small_;
+  if (edited_ && !edited_->is_changed()) edited_.reset();
+  if (edited_.use_count() == 1) edited_->release_pages();
+  store_.loaded_bytes = 0;
 }
 
-// A key that a walk shares must keep its pages.
-PagedKeys::Slot& PagedKeys::slot_of(ByteView name) const {
-  if (Slot* slot = find_open(name)) {
-    if (slot->use_count() == 1) (*slot)->release_pages();
-    return *slot;
+PagedKeys::Slot& PagedKeys::find_or_load(ByteView name) const {
+  for (Slot* slot : {&edited_, &small_}) {
+    if (*slot && name.starts_with((*slot)->name())) return *slot;
   }
   const ByteView head = head_name_in(name);
   CAPSTAN_ASSERT(!head.empty());
-  Slot& slot = read_.at(next_read_++ % read_.size());
-  if (slot.use_count() != 1) slot = std::make_shared<PagedKey>(table_, page_bytes_);
-  bool is_stored = false;
+  const std::size_t place = xxh3(head) % kLargeKeys;
+  if (!large_.empty() && large_[place] && large_[place]->name() == head) return large_[place];
+  if (small_.use_count() != 1) small_.swap(spare_);
+  if (small_.use_count() != 1) small_ = std::make_shared<PagedKey>(store_);
+  std::size_t bytes = 0;
   table_.show(Space::kNow, head, [&](ByteView row) {
-    slot->load(head, row);
-    table_.add_work(0 - row.size());  // see PageTree::read()
-    is_stored = true;
+    small_->load(head, row);
+    bytes = row.size();
   });
-  if (!is_stored) slot->load(head, {});
-  return slot;
+  table_.add_work(0 - bytes);  // see PageTree::read()
+  if (bytes == 0) small_->load(head, {});
+  if (!small_->has_pages()) return small_;
+  large_.resize(kLargeKeys);
+  large_[place].swap(small_);
+  spare_ = std::move(small_);
+  store_.loaded_bytes += 3 * (head.size() + bytes);  // with its buffers
+  return large_[place];
 }
 
 // The heads are copied first, so that the visitor can be suspended and can open other keys.
@@ -93,7 +100,7 @@ bool PagedKeys::each_key(ByteView from, ByteView to, const KeyVisitor& visit) co
   if (!head.empty() && to.starts_with(head)) return !holds(head) || visit(*share(head));
   std::string next(std::max(head.empty() ? from : head, kFirstPagedName));
   if (to.empty() || (!boundary_.empty() && boundary_ < to)) to = boundary_;
-  PagedKey passing(table_, page_bytes_);
+  PagedKey passing(store_);
   for (std::size_t wanted = 1; is_started_ && (to.empty() || next < to);) {
     std::map<std::string, std::string, std::less<>> heads;
     std::string end(to);
@@ -109,8 +116,7 @@ bool PagedKeys::each_key(ByteView from, ByteView to, const KeyVisitor& visit) co
       heads.emplace(edited_->name(), "");
     }
     for (const auto& [name, row] : heads) {
-      const Slot* known = find_open(name);
-      const Slot shared = known != nullptr ? *known : nullptr;
+      const Slot shared = edited_ && edited_->name() == name ? edited_ : nullptr;
       if (!shared) passing.load(name, row);
       if (!visit(shared ? *shared : passing)) return false;
     }
@@ -123,10 +129,9 @@ bool PagedKeys::each_key(ByteView from, ByteView to, const KeyVisitor& visit) co
 
 PagedKey& PagedKeys::edit(ByteView name) {
   constexpr std::size_t kUnsavedBytesMax = 256 << 10;
-  Slot& slot = slot_of(name);
-  if (&slot != &edited_ || edited_->unsaved_bytes() > kUnsavedBytesMax) save();
-  edited_.swap(slot);
-  CAPSTAN_ASSERT(edited_.use_count() == 1);
+  const Slot& slot = slot_of(name);
+  if (slot != edited_ || edited_->unsaved_bytes() > kUnsavedBytesMax) save();
+  if (slot != edited_) edited_ = slot;
   return *edited_;
 }
 

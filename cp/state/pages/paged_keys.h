@@ -6,19 +6,20 @@
 //
 //   "meta": "cp/pages"   u8 1, rest the boundary, which is empty at the end
 //
-// The object keeps the last few keys open. Only one of them has unsaved changes.
+// Recently used keys of several pages stay open, within a fixed amount of memory. A smaller key is
+// as quick to read from its row. Only one key has unsaved changes.
 //
 // Invariants:
 // - Space::kNow has only heads from kFirstPagedName up to the boundary, and none from there on.
 // - Every read includes the unsaved changes. There are none between two commands.
 #pragma once
 
-#include <array>
 #include <cstddef>
 #include <functional>
 #include <memory>
 #include <optional>
 #include <string>
+#include <vector>
 
 #include "core/util/limits.h"
 #include "cp/state/pages/paged_key.h"
@@ -27,11 +28,19 @@ namespace capstan::cp {
 
 inline constexpr ByteView kFirstPagedName("\xff\xff\0\2", 4);
 
+// As name >= kFirstPagedName, without a call.
+inline bool can_be_paged(ByteView name) {
+  return name.size() > 2 && name[0] == '\xff' && name[1] == '\xff' &&
+         (name[2] != 0 || (name.size() > 3 && static_cast<unsigned char>(name[3]) >= 2));
+}
+
 class PagedKeys {
  public:
   using KeyVisitor = std::function<bool(const PagedKey&)>;
 
-  explicit PagedKeys(Table& table) : table_(table) {}
+  explicit PagedKeys(Table& table) : table_(table), store_{table, kCpPageBytes} {}
+  PagedKeys(const PagedKeys&) = delete;
+  PagedKeys& operator=(const PagedKeys&) = delete;
 
   // Any page size can read the pages of any other.
   void set_page_bytes(std::size_t bytes);
@@ -45,11 +54,11 @@ class PagedKeys {
   // Empty at the end.
   ByteView boundary() const { return boundary_; }
   bool holds(ByteView name) const {
-    return is_started_ && name >= kFirstPagedName && (boundary_.empty() || name < boundary_);
+    return is_started_ && can_be_paged(name) && (boundary_.empty() || name < boundary_);
   }
   // Whether an element whose name begins with `prefix` would be a row.
   bool has_rows_under(ByteView prefix) const {
-    return !holds(prefix) || boundary().starts_with(prefix);
+    return !holds(prefix) || (!boundary_.empty() && boundary_.starts_with(prefix));
   }
   bool may_have_generations() const;
 
@@ -73,17 +82,27 @@ class PagedKeys {
  private:
   using Slot = std::shared_ptr<PagedKey>;
 
-  Slot* find_open(ByteView name) const;
-  Slot& slot_of(ByteView name) const;
+  static constexpr std::size_t kLoadedBytesMax = std::size_t{4} << 20, kLargeKeys = 1024;
+
+  // No name of a head begins another.
+  Slot& slot_of(ByteView name) const {
+    if (store_.loaded_bytes > kLoadedBytesMax) release_memory();
+    if (!*last_ || !name.starts_with((*last_)->name())) last_ = &find_or_load(name);
+    return *last_;
+  }
+  Slot& find_or_load(ByteView name) const;
+  void release_memory() const;
   PagedKey& edit(ByteView name);
 
   Table& table_;
-  std::size_t page_bytes_ = kCpPageBytes;
+  mutable PageStore store_;
   bool is_started_ = false;
   std::string boundary_;
-  mutable Slot edited_;               // a read never closes it
-  mutable std::array<Slot, 4> read_;  // they have no changes
-  mutable std::size_t next_read_ = 0;
+  // An open key can be in several slots, but no two objects in them are of one key.
+  mutable Slot edited_;              // a read never closes it
+  mutable Slot small_, spare_;       // the key that was loaded last, and an object for reuse
+  mutable std::vector<Slot> large_;  // by hash; empty or kLargeKeys
+  mutable Slot* last_ = &small_;
 };
 
 }  // namespace capstan::cp

@@ -60,6 +60,25 @@ TEST_CASE("paged keys: a small collection is one row, and a deleted one leaves n
   }
 }
 
+TEST_CASE("paged keys: a command can change more pages and keys than stay open") {
+  LayoutStore model, paged;
+  model.upgrade();
+  paged.upgrade_to_pages();
+  TxnRequest txn{{}, {}, {}, true};
+  for (int i = 0; i < 20'000; ++i) {
+    const std::string key = std::to_string(i % 2 == 0 ? 0 : i % 3'001), field = std::to_string(i);
+    if (i % 200 == 0) txn.success.clear();
+    txn.success.push_back({DataRequest{{"hset", key, field, std::string(700, 'v') + field}}});
+    if (i % 200 < 199) continue;
+    txn.success.push_back({DataRequest{{"hstrlen", "0", "18"}}});
+    for (LayoutStore* store : {&model, &paged}) REQUIRE(!store->run(txn).refusal);
+  }
+  for (int key = 0; key < 3'001; ++key) {
+    const LayoutStore::Words all{"hgetall", std::to_string(key)};
+    REQUIRE((flattened(paged.call(all)) == flattened(model.call(all))));
+  }
+}
+
 TEST_CASE("paged keys: the conversion leaves no row of an index") {
   LayoutStore store;
   store.upgrade();
@@ -99,6 +118,20 @@ TEST_CASE("paged keys: a sorted set keeps its order at every boundary") {
       const LayoutStore::Words rank{"zrank", "z", std::to_string(at)};
       REQUIRE(flattened(moving.call(rank)) == flattened(model.call(rank)));
     }
+  }
+}
+
+TEST_CASE("paged keys: from their start, a command that fails does not count as applied") {
+  for (const bool uses_pages : {false, true}) {
+    LayoutStore store;
+    uses_pages ? store.upgrade_to_pages() : store.upgrade();
+    const auto fate = [&](const LayoutStore::Words& words) {
+      store.call(words);
+      return store.machine.outcome({.id = {{NodeId{1}, 1}, {store.sequence}}}).fate;
+    };
+    CHECK(fate({"sadd", "k", "a"}) == Fate::kApplied);
+    CHECK(fate({"sadd", "k", "a"}) == Fate::kApplied);
+    CHECK(fate({"incr", "k"}) == (uses_pages ? Fate::kOpen : Fate::kApplied));
   }
 }
 

@@ -18,7 +18,7 @@ namespace capstan::test {
 
 class TreeModel {
  public:
-  explicit TreeModel(std::size_t page_bytes) : tree(table, page_bytes) { tree.load("P", {}, 0); }
+  explicit TreeModel(std::size_t page_bytes) : store{table, page_bytes} { tree.load("P", {}, 0); }
 
   bool put(const std::string& name, const std::string& value) {
     const bool agrees = finds(name);
@@ -69,7 +69,8 @@ class TreeModel {
 
   MemoryBase base;
   Table table{base};
-  cp::PageTree tree;
+  cp::PageStore store;
+  cp::PageTree tree{store};
   std::map<std::string, std::string> model;
 
  private:
