@@ -5,7 +5,7 @@
 //   header of root  = v initials, [unless 0: v last page number, subtree], own cell
 //                     (ap/key/own_cell.cc)
 //   other header    = v height
-//   subtree         = v page number, v height, summary, live tally, shown tally
+//   subtree         = live tally, shown tally, v page number, v height, summary
 //   tally           = v count, [unless 0: u64 hash]
 #include "ap/key/key_pages.h"
 
@@ -68,22 +68,22 @@ std::int64_t KeyPages::links_of_root(const PageView& root) {
 }
 
 KeyPages::Subtree KeyPages::read_subtree(KeyReader& in) {
-  Subtree tree{{}, in.number(), in.number(), in.summary()};
-  for (CellTally* tally : {&tree.live, &tree.shown}) {
-    tally->count = in.number();
-    if (tally->count > 0) tally->hash = in.fixed();
-  }
-  return tree;
+  const auto tally = [&in] {
+    const std::uint64_t count = in.number();
+    return CellTally{count, count > 0 ? in.fixed() : 0};
+  };
+  const CellTally live = tally(), shown = tally();
+  return {{}, in.number(), in.number(), in.summary(), live, shown};
 }
 
 void KeyPages::write_subtree(KeyWriter out, const Subtree& tree) {
-  out.number(tree.page);
-  out.number(tree.height);
-  out.summary(tree.summary);
   for (const CellTally* tally : {&tree.live, &tree.shown}) {
     out.number(tally->count);
     if (tally->count > 0) out.fixed(tally->hash);
   }
+  out.number(tree.page);
+  out.number(tree.height);
+  out.summary(tree.summary);
 }
 
 KeyReader KeyPages::load(const PageView& root) {
@@ -110,7 +110,7 @@ KeyPages::Node& KeyPages::load_node(Subtree& tree) const {
 KeyPages::Subtree& KeyPages::child_at(Node& node, std::size_t at) {
   if (const auto known = node.children.find(at); known != node.children.end()) return known->second;
   KeyReader in = node.page.entry(at);
-  Subtree& child = node.children[at] = read_subtree(in);
+  Subtree& child = node.children.emplace(at, read_subtree(in)).first->second;
   CAPSTAN_ASSERT(in.done());
   child.lower_bound = node.page.name(at);
   return child;
@@ -290,13 +290,21 @@ CellTally KeyPages::tally_of(Subtree& tree, const DotSpans& visible) const {
   return sum;
 }
 
+// Most keys hide no write. The first number of an entry is its count then.
+std::size_t KeyPages::count_at(Node& node, std::size_t at, const DotSpans& visible,
+                               bool hides_nothing) const {
+  if (hides_nothing && !node.children.contains(at)) return node.page.entry(at).number();
+  return tally_of(child_at(node, at), visible).count;
+}
+
 std::size_t KeyPages::rank(ByteView element, const DotSpans& visible) const {
   std::size_t before = element == kOwnCell ? 0 : own_count(visible);
   Subtree* tree = &root_;
   while (tree->height > 0) {
     Node& node = open(*tree);
     const std::size_t end = position_for(node, element);
-    for (std::size_t at = 0; at < end; ++at) before += tally_of(child_at(node, at), visible).count;
+    const bool hides_nothing = visible.contains(tree->summary.live);
+    for (std::size_t at = 0; at < end; ++at) before += count_at(node, at, visible, hides_nothing);
     tree = &child_at(node, end);
   }
   each_cell(open(*tree), {}, [&](ByteView name, const KeyCell& cell) {
@@ -329,12 +337,14 @@ std::string KeyPages::element_at(std::size_t rank, const DotSpans& visible) cons
   Subtree* tree = &root_;
   while (tree->height > 0) {
     Node& node = open(*tree);
-    for (std::size_t at = 0;; ++at) {
-      tree = &child_at(node, at);
-      const std::size_t count = tally_of(*tree, visible).count;
+    const bool hides_nothing = visible.contains(tree->summary.live);
+    std::size_t at = 0;
+    for (;; ++at) {
+      const std::size_t count = count_at(node, at, visible, hides_nothing);
       if (rank < count) break;
       rank -= count;
     }
+    tree = &child_at(node, at);
   }
   each_cell(open(*tree), {}, [&](ByteView element, const KeyCell& cell) {
     found = element;
@@ -360,7 +370,9 @@ bool KeyPages::each_in(Subtree& tree, ByteView first, const DotSpans& visible,
     };
     if (!each_cell(node, first, std::cref(if_existing))) return false;
   } else {
+    const bool hides_nothing = visible.contains(tree.summary.live);
     for (std::size_t at = position_for(node, first); at < node.page.size(); ++at) {
+      if (hides_nothing && count_at(node, at, visible, true) == 0) continue;
       if (!each_in(child_at(node, at), first, visible, visit)) return false;
     }
   }
@@ -388,10 +400,16 @@ bool KeyPages::each_back_in(Subtree& tree, std::size_t& skip, const DotSpans& vi
     --skip;
     return true;
   };
+  const bool hides_nothing = visible.contains(tree.summary.live);
   auto known = node.cells.rbegin();
   for (std::size_t at = node.page.size(); at-- > 0;) {
     if (tree.height > 0) {
-      if (!each_back_in(child_at(node, at), skip, visible, visit)) return false;
+      const std::size_t count = count_at(node, at, visible, hides_nothing);
+      if (count <= skip) {
+        skip -= count;
+      } else if (!each_back_in(child_at(node, at), skip, visible, visit)) {
+        return false;
+      }
       continue;
     }
     bool is_overridden = false;
@@ -466,14 +484,14 @@ PageBuilder KeyPages::balanced_root(Contents contents) {
   return page;
 }
 
-// Stores the changed children. Returns the page if only single entries have changed and it still
-// fits. Otherwise it fills `contents`.
+// Stores the changed children. Returns the page if it still fits and its summary still holds, which
+// decodes no other entry. Otherwise it fills `contents`.
 std::optional<PageBuilder> KeyPages::edited_page(Subtree& tree, Contents& contents) {
   Node& node = open(tree);
   Replacements stored;
   bool is_edit = !node.needs_summary;
   for (auto& [at, child] : node.children) {
-    is_edit &= (stored[at] = store(std::move(child))).size() == 1;
+    is_edit &= !(stored[at] = store(std::move(child))).empty();
   }
   if (is_edit) {
     PageBuilder page(node.page);
@@ -486,8 +504,10 @@ std::optional<PageBuilder> KeyPages::edited_page(Subtree& tree, Contents& conten
     }
     for (const auto& [at, parts] : stored) {
       page.copy(node.page, std::exchange(next, at + 1), at);
-      page.add(node.page.name(at),
-               [&child = parts[0]](KeyWriter out) { write_subtree(out, child); });
+      for (const Subtree& part : parts) {
+        page.add(&part == parts.data() ? node.page.name(at) : part.lower_bound,
+                 [&](KeyWriter out) { write_subtree(out, part); });
+      }
     }
     page.copy(node.page, next, node.page.size());
     if (page.entry_bytes() <= place_.page_bytes) return page;
@@ -512,6 +532,15 @@ KeyPages::Contents KeyPages::contents_of(Subtree& tree, Replacements stored) con
   return contents;
 }
 
+// A list grows at an end, so new cells there leave the others together. Returns the size of the
+// contents in any other case.
+std::size_t KeyPages::cut_for_end(const Node& node, const Contents& contents) {
+  const std::size_t stored = node.page.size(), size = contents.size();
+  if (node.needs_summary || contents.cells.size() <= stored) return size;
+  if (contents.cells[stored - 1].first == node.page.name(stored - 1)) return stored;
+  return contents.cells[size - stored].first == node.page.name(0) ? size - stored : size;
+}
+
 // Returns the subtrees that replace `tree`.
 std::vector<KeyPages::Subtree> KeyPages::store(Subtree tree) {
   std::vector<Subtree> parts;
@@ -525,7 +554,9 @@ std::vector<KeyPages::Subtree> KeyPages::store(Subtree tree) {
       place_.rows.erase(name_of(tree.page));
       return parts;
     } else {
-      store_parts(contents, 0, contents.size(), tree.page, parts);
+      const std::size_t cut = cut_for_end(*tree.node, contents);
+      store_parts(contents, 0, cut, tree.page, parts);
+      if (cut < contents.size()) store_parts(contents, cut, contents.size(), 0, parts);
       parts.front().lower_bound = std::move(tree.lower_bound);
       return parts;
     }

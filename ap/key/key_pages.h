@@ -154,12 +154,15 @@ class KeyPages final : public KeyCells {
 
   std::optional<CellTally> stored_tally(const Subtree& tree, const DotSpans& visible) const;
   CellTally tally_of(Subtree& tree, const DotSpans& visible) const;
+  std::size_t count_at(Node& node, std::size_t at, const DotSpans& visible,
+                       bool hides_nothing) const;
 
   void recount(Subtree& tree, const DotSpans& visible);
   PageBuilder save_elements(const DotSpans& visible);
   PageBuilder balanced_root(Contents contents);
   std::optional<PageBuilder> edited_page(Subtree& tree, Contents& contents);
   Contents contents_of(Subtree& tree, Replacements stored) const;
+  static std::size_t cut_for_end(const Node& node, const Contents& contents);
   std::vector<Subtree> store(Subtree tree);
   void store_parts(const Contents& contents, std::size_t first, std::size_t end, std::uint64_t page,
                    std::vector<Subtree>& parts);
