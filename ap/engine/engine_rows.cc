@@ -25,6 +25,9 @@ bool is_remnant(const Replica& replica, const Dot& dot) {
          });
 }
 
+// Such a row is in the head of its key, and has no place among the cells.
+bool is_ttl_of_key(ByteView row) { return is_expiry(row) && !is_marker_row(row); }
+
 // Returns the number of new entries in the conflict log.
 std::size_t record_misrouted(Replica& replica, const std::string& name, const Cell& cell,
                              const VersionVector& taken_along, const VersionVector& orphans) {
@@ -40,8 +43,8 @@ std::size_t record_misrouted(Replica& replica, const std::string& name, const Ce
     };
     const auto is_carried = [&] {
       if (!replica.stores_keys()) return std::ranges::any_of(cell.counter.slots(), has_carried_it);
-      return std::ranges::any_of(replica.key_store().read(place_of(name).key)->head().writers(),
-                                 has_repaired_it);
+      const std::string key = is_ttl_of_key(name) ? key_of_row(name) : place_of(name).key;
+      return std::ranges::any_of(replica.key_store().read(key)->head().writers(), has_repaired_it);
     };
     // An actor that took part in the cutover knew the keyspace. Its later writes are corrections.
     return taken_along.of(dot.actor) ||
@@ -69,7 +72,7 @@ void delete_observed(Replica& replica, const std::string& name, const Cell& cell
 
 // The TTL of a key goes with its last cell.
 void evict_cell(Replica& replica, const std::string& name) {
-  if (is_expiry(name) && !is_marker_row(name)) return;
+  if (is_ttl_of_key(name)) return;
   const RowPlace place = place_of(name);
   replica.editor().evict(place.key, place.element);
 }

@@ -573,6 +573,27 @@ inline std::string salvaged_counter_is_evicted_in_sync() {
   return world.status(2).conflicts == 0 ? "" : "the increment is in the conflict log";
 }
 
+// Node 2 evicts a misrouted key and its TTL, which its vector does not cover yet.
+inline std::string misrouted_ttl_is_evicted_in_sync() {
+  EngineWorld world(3);
+  world.run(kSecondTicks);
+  world.crash(2);
+  for (const bool expiry_first : {false, true}) {
+    redis(world, 0, "set " + key_merged_apart(expiry_first) + " v px 9000000");
+  }
+  if (!stall_in_sync(world)) return "the sync was merged in one step";
+  Engine& engine = world.engine(2);
+  Engine::StoredRows rows;
+  for (const bool expiry_first : {false, true}) {
+    const std::string key = key_merged_apart(expiry_first);
+    for (const std::string& row : {key, expiry_name(key)}) {
+      if (const auto cell = engine.rows().get(Space::kCell, row)) rows.emplace_back(row, *cell);
+    }
+  }
+  engine.evict_rows(rows, {}, {}, false);
+  return rows.size() == 2 && world.status(2).conflicts == 2 ? "" : "a write is not in the log";
+}
+
 inline std::string write_overtakes_expiry_in_sync() {
   const std::string key = key_merged_apart(false);
   EngineWorld world(3);

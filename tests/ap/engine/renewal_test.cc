@@ -303,6 +303,7 @@ TEST_CASE("ap renewal: directed scenarios") {
   CHECK(write_follows_awaited_renewal() == "");
   CHECK(two_new_windows_meet() == "");
   CHECK(salvaged_counter_is_evicted_in_sync() == "");
+  CHECK(misrouted_ttl_is_evicted_in_sync() == "");
   CHECK(late_element_is_renewed() == "");
   CHECK(suspended_ttl_is_salvaged() == "");
   CHECK(expired_renewal_meets_later_window() == "");
