@@ -296,7 +296,8 @@ std::optional<std::string> Mvcc::set_element(ByteView name, std::optional<ByteVi
 }
 
 bool Mvcc::set_paged_element(ByteView name, std::optional<ByteView> value, Revision watched) {
-  SlicedTask::count_work(2 + (name.size() + value.value_or("").size()) / 1024);
+  constexpr std::size_t kPagedWriteWork = 8;  // it can read and write a page of each level
+  SlicedTask::count_work(kPagedWriteWork + (name.size() + value.value_or("").size()) / 1024);
   const auto old = collections_->set_paged(name, value, next(facts_.revision), watched);
   if (old.existed || value) note_element(name, value, old.created);
   return old.existed;

@@ -67,8 +67,9 @@ def cluster_opens(cluster, mode, release):
         assert_equal(node.status()["lifecycle"]["founding_id"], cluster.founding_id)
 
 
-def elements_with_history(node):
-    """Counts the element rows of a stopped node that have the old layout (cp/state/now_row.h)."""
+def rows_of_old_layouts(node):
+    """Counts them on a stopped node: a deadline with a history (cp/state/now_row.h), and any other
+    element outside a head (cp/state/pages/paged_key.cc)."""
     count = 0
     for database in "a.1", "b.1":
         dump = subprocess.run(["mdb_dump", "-n", "-s", database, node.data / "base.lmdb"],
@@ -76,19 +77,22 @@ def elements_with_history(node):
         fields = [bytes.fromhex(line) for line in dump.splitlines() if line.startswith(" ")]
         for key, record in zip(fields[::2], fields[1::2]):
             row = record[4 if len(key) <= 480 else 8 + int.from_bytes(record[4:8], "little"):]
-            count += key.startswith(b"\xff\xff") and (row[0] != 0 or row[1] % 2 == 0)
+            if key.startswith(b"\xff\xff\0\1"):
+                count += row[0] != 0 or row[1] % 2 == 0
+            else:
+                count += key.startswith(b"\xff\xff") and b"\0\1" in key[:-1]
     return count
 
 
-@cluster_case([V0_1, V0_2, V0_3], on="cp", all_placements=True, start=False)
+@cluster_case(RELEASES, on="cp", all_placements=True, start=False)
 def conversion_outlasts_kills_and_leaves_one_layout(cluster, release):
     model = unpack(release, "cp", cluster)
-    assert elements_with_history(cluster.nodes[0]) > 0
+    assert rows_of_old_layouts(cluster.nodes[0]) > 0
     cluster.start()
     wait_for_newest_version(cluster)
     cluster.crash_and_restart()  # the conversion has begun
     model.verify(cluster)
-    wait_until(lambda: any("elements_converted" in x.log() for x in cluster.nodes), "a conversion")
+    wait_until(lambda: any("s_converted " in x.log() for x in cluster.nodes), "a conversion")
     cluster.crash_and_restart()  # the old rows are being removed
 
     def is_converted():
@@ -96,7 +100,7 @@ def conversion_outlasts_kills_and_leaves_one_layout(cluster, release):
         model.verify(cluster)
         cluster.checkpoint()
         cluster.kill()
-        return not any(map(elements_with_history, cluster.nodes))
+        return not any(map(rows_of_old_layouts, cluster.nodes))
 
     wait_until(is_converted, "one layout")
 

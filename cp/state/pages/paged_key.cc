@@ -25,7 +25,8 @@ namespace capstan::cp {
 namespace {
 
 constexpr ByteView kScoreEntries = "~";  // follows every suffix
-constexpr std::size_t kEntryWork = 64;   // for Table::work()
+// For Table::work(). An element that is found costs as much as a row.
+constexpr std::size_t kSearchWork = 192, kEntryWork = 64;
 
 bool is_sorted_set(ByteView collection) {
   return collection.back() == static_cast<char>(DataType::kSortedSet);
@@ -126,6 +127,7 @@ const PagedKey::Collection* PagedKey::collection(ByteView name) const {
 }
 
 std::optional<NowRow> PagedKey::find(ByteView name) const {
+  table_.add_work(kSearchWork + name.size());
   const std::optional<ByteView> entry = tree_.find(suffix_of(name));
   return entry ? std::optional(decode(*entry)) : std::nullopt;
 }
