@@ -41,6 +41,10 @@ void KeyspaceRegisters::ask(SimNode& node) {
   node.submit(std::move(request), [this, &seen, &node](const Reply& reply) {
     seen.mode = reply.mode;
     seen.epoch = reply.epoch;
+    seen.is_misrouted = reply.mode == Mode::kAp && reply.epoch == Epoch{1} &&
+                        cluster_.faults->log().held_since(node.number(), Effect::kNewDisk, 0) &&
+                        cluster_.faults->log().is_open(node.number(), Effect::kFilling) &&
+                        !node.has_had_link_since(seen.life);
     seen.op.outcome = reply.outcome;
     seen.op.end = cluster_.world.now();
     const auto* range = std::get_if<RangeResult>(&reply.body);
@@ -95,6 +99,7 @@ std::string KeyspaceRegisters::check_across(bool all_took_part) const {
   const auto must_see = [&](const Seen& read, const Seen& write) {
     if (read.op.key != write.op.key || write.op.end >= read.op.start) return false;
     if (!all_took_part) return read.after == &write && write.mode == Mode::kCp;
+    if (read.is_misrouted || write.is_misrouted) return read.after == &write && !write.is_misrouted;
     return read.after == &write || write.mode == Mode::kCp || read.mode == Mode::kCp;
   };
   const auto overwrites = [](const Seen& write, const Seen& old) {

@@ -41,6 +41,9 @@ class KeyspaceRegisters {
     Epoch epoch = {};
     std::string token = {};       // of a write: its node's, with the answer
     const Seen* after = nullptr;  // of a read: the write whose token it bore
+    // Its node had an empty directory and had reached no member, so it knew no keyspace
+    // (docs/keyspaces.md, "Misrouted writes"). Only a token orders it after another epoch.
+    bool is_misrouted = false;
   };
 
   void later();
