@@ -141,10 +141,7 @@ void Mvcc::commit() {
 
 // changed_ and cut_links_ may keep additional keys, which does not affect any result.
 void Mvcc::roll_back() {
-  const bool keeps_pages = Mutants::on(Mutant::kRollbackKeepsPages);
-  if (!keeps_pages) live_->pages().close_all();
-  table_.roll_back();
-  if (!keeps_pages) live_->pages().close_all();  // a reader may have come between two slices
+  live_->pages().roll_back_table();
   counts_->roll_back(facts_.revision);
   if (before_) clear_in_slices(*before_);
   facts_.digest = digest_before_;

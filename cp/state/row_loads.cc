@@ -16,6 +16,7 @@ namespace {
 bool load_key_pages(const PagedKeys& pages, ByteView key, const DataRequest* request,
                     const RowLoader::LoadRow& load) {
   constexpr std::size_t kElementsMax = 1024;  // bounds the time for a large request
+  if (pages.is_rolling_back()) return false;
   std::string head = generation_name(key);
   head.pop_back();
   if (!pages.holds(head) || !load(Space::kNow, head) || request == nullptr) {

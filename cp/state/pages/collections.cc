@@ -21,15 +21,18 @@ std::size_t Collections::in_rows(ByteView collection) const {
   return pages_.has_rows_under(collection) ? tally_of(table_, collection) : 0;
 }
 
+// A read of a row can suspend the job, so it precedes the look at the open key.
 std::size_t Collections::size_of(ByteView collection) const {
+  const std::size_t rows = in_rows(collection);
   const PagedKey::Collection* paged = in_pages(collection);
-  return (paged != nullptr ? paged->size : 0) + in_rows(collection);
+  return rows + (paged != nullptr ? paged->size : 0);
 }
 
 std::uint64_t Collections::large_members(ByteView collection) const {
+  const std::uint64_t rows =
+      pages_.has_rows_under(collection) ? large_members_of(table_, collection) : 0;
   const PagedKey::Collection* paged = in_pages(collection);
-  return (paged != nullptr ? paged->large_members : 0) +
-         (pages_.has_rows_under(collection) ? large_members_of(table_, collection) : 0);
+  return rows + (paged != nullptr ? paged->large_members : 0);
 }
 
 Revision Collections::revision_of(ByteView collection) const {

@@ -7,6 +7,7 @@
 #include "core/util/check.h"
 #include "core/util/concat.h"
 #include "core/util/hash.h"
+#include "cp/raft/mutants.h"
 #include "datatypes/element.h"
 
 namespace capstan::cp {
@@ -56,6 +57,13 @@ bool PagedKeys::may_have_generations() const {
 void PagedKeys::close_all() {
   edited_.reset();
   release_memory();
+}
+
+void PagedKeys::roll_back_table() {
+  if (!Mutants::on(Mutant::kRollbackKeepsPages)) close_all();
+  is_rolling_back_ = true;
+  table_.roll_back();
+  is_rolling_back_ = false;
 }
 
 // A walk keeps its own key, with its pages.

@@ -76,8 +76,10 @@ class PagedKeys {
   void save() {
     if (edited_ && edited_->is_changed()) edited_->save();
   }
-  // Follows Table::roll_back().
-  void close_all();
+  // Calls Table::roll_back(), which can suspend the job. Meanwhile a head and its pages can
+  // disagree, so no key that the command has changed may be opened.
+  void roll_back_table();
+  bool is_rolling_back() const { return is_rolling_back_; }
 
  private:
   using Slot = std::shared_ptr<PagedKey>;
@@ -92,11 +94,12 @@ class PagedKeys {
   }
   Slot& find_or_load(ByteView name) const;
   void release_memory() const;
+  void close_all();
   PagedKey& edit(ByteView name);
 
   Table& table_;
   mutable PageStore store_;
-  bool is_started_ = false;
+  bool is_started_ = false, is_rolling_back_ = false;
   std::string boundary_;
   // An open key can be in several slots, but no two objects in them are of one key.
   mutable Slot edited_;              // a read never closes it

@@ -5,6 +5,8 @@
 #include <string>
 #include <vector>
 
+#include "core/util/sliced_task.h"
+#include "cp/state/row_loads.h"
 #include "tests/cp/engine/cp_cluster.h"
 #include "tests/cp/state/pages/layout_twins.h"
 
@@ -77,6 +79,34 @@ TEST_CASE("paged keys: a command can change more pages and keys than stay open")
     const LayoutStore::Words all{"hgetall", std::to_string(key)};
     REQUIRE((flattened(paged.call(all)) == flattened(model.call(all))));
   }
+}
+
+TEST_CASE("paged keys: rows can be prefetched between the slices of a rollback") {
+  LayoutStore store;
+  store.upgrade_to_pages();
+  const auto add_members = [](int first) {
+    DataRequest add{{"sadd", "k"}};
+    for (int i = first; i < first + 40'000; ++i)
+      add.args.push_back(std::to_string(i * 7'919 % 99'991));
+    return TxnRequest{{}, {{std::move(add)}}, {}, true};
+  };
+  store.machine.set_page_bytes(30);
+  REQUIRE(!store.run(add_members(0)).refusal);
+  const RequestLimits limits{.write_bytes = 4 << 20};
+  const std::string refused =
+      cp::encode_command({{NodeId{2}, 1}, {1}}, "", add_members(40'000), {}, {1}, limits);
+  const cp::Mvcc& mvcc = store.machine.mvcc();
+  SlicedTask task;
+  int rollback_slices = 0;
+  for (task.start([&] { CHECK(store.machine.apply(refused, {1}).refusal); }); task.suspended();
+       task.resume()) {
+    if (!mvcc.live().pages().is_rolling_back()) continue;
+    ++rollback_slices;
+    cp::row_loader_of(mvcc).add(add_members(40'000));
+  }
+  CHECK(rollback_slices > 1);
+  CHECK(flattened(store.call({"scard", "k"})) == "40000");
+  CHECK(flattened(store.call({"sismember", "k", std::to_string(40'000 * 7'919 % 99'991)})) == "0");
 }
 
 TEST_CASE("paged keys: the conversion leaves no row of an index") {
