@@ -246,7 +246,13 @@ bool Engine::State::sweep() {
 bool Engine::State::convert() {
   if (stop >= Stop::kMark || !checkpointer.has_room() || wal.pressure().congested()) return false;
   const bool stored_keys = replica.stores_keys();
-  const bool has_more = replica.convert(disk.deletes_allowed());
+  bool has_more = true;
+  const auto step = [&] { has_more = replica.convert(disk.deletes_allowed()); };
+  if (!replica.is_converting()) {
+    step();
+  } else if (!conversion_pace.run(step)) {
+    checkpointer.request();
+  }
   if (replica.stores_keys() != stored_keys) rules = make_data_rules(config, replica, table);
   return has_more;
 }

@@ -27,21 +27,13 @@ std::size_t ElementConverter::rows_per_step() const {
   return std::min(ctx_.base.is_cold() ? kColdRows : kRows, ctx_.config.sweep_changes);
 }
 
-// The backend reuses the space of the old rows only two checkpoints later. Each checkpoint
-// therefore gets a small share of the store.
 void ElementConverter::move_to_pages() {
-  constexpr std::uint64_t kShares = 32, kShareBytesMin = 1 << 20;
   if (!ctx_.disk.writes_allowed()) return;
   rests_until_ = 0;
-  if (ctx_.table.bytes() < table_bytes_) moved_bytes_ = 0;  // a checkpoint has begun
-  table_bytes_ = ctx_.table.bytes();
-  if (table_bytes_ > ctx_.config.checkpoint_table_bytes) return;
-  if (moved_bytes_ >= std::max(kShareBytesMin, ctx_.base.bytes_live() / kShares)) {
+  if (ctx_.table.bytes() > ctx_.config.checkpoint_table_bytes) return;
+  if (!pace_.run([this] { ctx_.machine.move_rows_to_pages(rows_per_step()); })) {
     return log_.request_checkpoint();
   }
-  ctx_.machine.move_rows_to_pages(rows_per_step());
-  moved_bytes_ += ctx_.table.bytes() - table_bytes_;
-  table_bytes_ = ctx_.table.bytes();
   log_.on_local_change();
   if (!ctx_.machine.mvcc().live().pages().is_complete()) return;
   log_.request_checkpoint();

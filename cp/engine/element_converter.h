@@ -13,6 +13,7 @@
 #include "cp/engine/context.h"
 #include "cp/engine/log_writer.h"
 #include "cp/engine/space_monitor.h"
+#include "engine/conversion_pace.h"
 
 namespace capstan::cp {
 
@@ -34,8 +35,7 @@ class ElementConverter {
   LogWriter& log_;
   bool purging_ = false;
   Micros rests_until_ = 0;
-  std::size_t table_bytes_ = 0;  // at the last step
-  std::size_t moved_bytes_ = 0;  // that the steps have added to the active memtable
+  ConversionPace pace_{ctx_.table, ctx_.base};
 };
 
 }  // namespace capstan::cp
