@@ -18,6 +18,7 @@
 #include "datatypes/data_removals.h"
 #include "datatypes/element.h"
 #include "datatypes/expiry.h"
+#include "datatypes/sketch_elements.h"
 
 namespace capstan::node {
 namespace {
@@ -166,11 +167,11 @@ void add_sketch_commands(const std::string& key, const std::vector<Conflict>& wr
   for (const Conflict& write : writes) {
     if (write.loser_deletes || !is_element(write.key)) continue;
     if (collection_of(write.key).type != DataType::kSketch) continue;
-    Reader in(ByteView(write.key).substr(collection_prefix(write.key).size()));
-    if (in.left() != 3) continue;
-    const std::size_t high = in.u8(), index = (high << 8 | in.u8()) % HyperLogLog::kRegisters;
-    missing += wanted.rank(index) == 0 ? 1 : 0;
-    wanted.raise(index, in.u8());
+    data::each_register(ByteView(write.key).substr(collection_prefix(write.key).size()),
+                        [&](std::size_t index, std::uint8_t rank) {
+                          missing += wanted.rank(index) == 0 ? 1 : 0;
+                          wanted.raise(index, rank);
+                        });
   }
   std::vector<std::string> elements(missing > 0 ? HyperLogLog::kRegisters : 0);
   std::array<char, sizeof(std::uint64_t)> candidate{};

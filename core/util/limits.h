@@ -119,8 +119,8 @@ inline constexpr Micros kWatchProgressInterval = 600 * kSecond;  // of quiet, if
 
 // Compaction: the changes that one transaction erases; each may cost a page to be written
 inline constexpr std::size_t kSweepChanges = 8 * 1024;
-// The entries of one page of a CP key. Its row then fits a sorted run.
-inline constexpr std::size_t kCpPageBytes = 1400;
+// The entries of one page of a CP key. With their names, three full rows fit a page of LMDB.
+inline constexpr std::size_t kCpPageBytes = 1280;
 
 // Disk
 inline constexpr std::size_t kWalSegmentBytes = 64 * 1024 * 1024;

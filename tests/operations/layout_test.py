@@ -5,8 +5,8 @@ from contextlib import closing
 from types import SimpleNamespace
 
 import grpc_calls
-from cluster import (HOST, MODES, NEWEST_VERSION, Cluster, assert_equal, case, eventually_equal,
-                     main, wait_until)
+from cluster import (CP_IN_AP, HOST, MODES, NEWEST_VERSION, Cluster, assert_equal, case,
+                     cluster_case, eventually_equal, main, wait_until)
 from real_etcd import Etcd
 from resp_wire import Connection, redis_server
 
@@ -73,6 +73,21 @@ def collections_agree_with_redis_through_the_upgrade(mode, version):
         cluster.checkpoint()
         cluster.crash_and_restart()
         compare(node, redis, check)
+
+
+@cluster_case([CP_IN_AP])
+def a_packed_hyperloglog_survives_mode_switches(cluster, placement):
+    """The key `model` stays in AP mode, so it has one element for each register."""
+    node, key = cluster.nodes[0], placement.prefix + "visitors"
+    for number, mode in enumerate(["ap", "cp", "ap"]):
+        for item in range(3_000 * number - 200, 3_000 * number + 3_000, 100):
+            items = range(item, item + (100 if item % 200 else 1))
+            packed, model = node.pipeline([("PFADD", key, *items), ("PFADD", "model", *items)])
+            assert_equal(packed, model)
+        wait_until(lambda: node.cli("switch-mode", placement.prefix, f"--mode={mode}"))
+        cluster.wait_ready()
+        count = node.redis("PFCOUNT", "model")
+        eventually_equal(lambda: [x.redis("PFCOUNT", key) for x in cluster.nodes], [count] * 3)
 
 
 @case([3, NEWEST_VERSION])

@@ -1,7 +1,8 @@
 // Sends the same commands to CP stores that differ only in their layout.
 //
 // The store of cluster version 4 is the model. The others have pages of several sizes, and convert
-// their rows at several speeds.
+// their rows at several speeds. Version 5 writes other elements into a HyperLogLog, so those writes
+// continue after the upgrade only with every third seed, whose model is upgraded too.
 #pragma once
 
 #include <algorithm>
@@ -58,11 +59,15 @@ class LayoutTwins {
   std::string run(int steps) {
     for (int step = 0; step < steps; ++step) {
       for (LayoutStore& store : stores) {
-        if (step == steps / 5 && &store != stores.data()) store.upgrade_to_pages();
+        const bool stays_old = &store == stores.data() && seed_ % 3 != 2;
+        if (step == steps / 5 && !stays_old) store.upgrade_to_pages();
         store.set_time(1'000 + step);
       }
       const Revision before = stores[0].machine.revision();
       const Words words = rng_.chance(0.7) ? from_form() : from_table();
+      const bool layouts_differ =
+          stores[0].machine.mvcc().uses_pages() != stores[1].machine.mvcc().uses_pages();
+      if (layouts_differ && (words[0] == "pfadd" || words[0] == "pfmerge")) continue;
       std::string problem = send(words);
       if (rng_.chance(0.1)) std::ranges::for_each(stores, &LayoutStore::expire);
       convert_some(step);
