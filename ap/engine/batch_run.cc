@@ -19,10 +19,7 @@ BatchRun::BatchRun(Engine& engine, const Caller& caller, ConsistencyLevel read)
 
 // Only the quota depends on the writes of the batch.
 bool BatchRun::may_write() {
-  if (!writable_) {
-    writable_ = state_.stop == Engine::State::Stop::kNo && state_.fenced.empty() &&
-                !state_.access.refusal(true) && !state_.disk_refusal(PutRequest());
-  }
+  if (!writable_) writable_ = state_.fenced.empty() && state_.admit_write(PutRequest()).lets_run();
   return *writable_ && !state_.checkpointer.over_quota();
 }
 

@@ -46,7 +46,7 @@ class ClientStore : public EngineStore {
     put_dot(name, {actor, next(replica_.vector().of(actor))});
     return name;
   }
-  void name_list_event(std::string_view event) final {
+  void name_list_event(std::string_view event) override {
     replica_.key_events().name_list_event(event);
   }
   std::string member() const final { return member_name(replica_.member()); }

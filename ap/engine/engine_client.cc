@@ -106,10 +106,7 @@ class Engine::State::Submission {
     execute();
   }
   void operator()(const ImportRequest&) {
-    if (!available(true) || !passes(s_.write_refusal(request_.body)) ||
-        !passes(s_.disk_refusal(request_.body))) {
-      return;
-    }
+    if (!passes(s_.admit_write(request_.body).refusal)) return;
     if (!s_.fenced.empty() || s_.replica.provisional().is_open() || !s_.takes_replication()) {
       passes(Refusal{Reason::kOverloaded,
                      "refused: " + s_.config.name +
@@ -143,24 +140,14 @@ class Engine::State::Submission {
   }
 
   bool admitted() {
-    if (!available(writes_)) return false;
-    if (!writes_) return true;
+    if (!writes_) return available(false);
     const RequestBody& body = request_.body;
-    if (std::optional<Refusal> why = s_.write_refusal(body)) {
-      s_.answer_now(answer_, refused(why->reason, std::move(why->detail)));
-      return false;
-    }
-    const auto earlier =
-        is_done_once(body) ? s_.request_ids.find(request_.request_id) : std::nullopt;
-    std::optional<Refusal> why = s_.disk_refusal(body);
+    auto [why, earlier] = s_.admit_write(body, &request_);
+    if (why && !earlier) return passes(std::move(why));
     if (needs_peers(request_.levels.write)) {
-      if (!why && !earlier) why = s_.levels.write_refusal(request_);
       answer_ = s_.levels.confirming(request_, std::move(answer_));
     }
-    if (!earlier) {
-      if (why) s_.answer_now(answer_, refused(why->reason, std::move(why->detail)));
-      return !why;
-    }
+    if (!earlier) return true;
     if (why && s_.wal.batches() > 0) {
       Reply unknown = refused(Reason::kTimeout,
                               "unknown: an earlier attempt of this request was applied, but " +
@@ -283,15 +270,8 @@ bool Engine::State::must_wait(const Request& request) {
   if (awaits_merge(request) || awaits_contents(request)) return true;
   legacy::RowRequests* const old = rules->rows();
   return old != nullptr && is_write(request.body) && !old->prepare(request.body, [&] {
-    return may_apply(request) && !requests.is_refused(request.body);
+    return admit_write(request.body, &request).lets_run() && !requests.is_refused(request.body);
   });
-}
-
-// Whether Submission::admitted() would let a write run now.
-bool Engine::State::may_apply(const Request& request) {
-  return !access.refusal(true) && !write_refusal(request.body) && !disk_refusal(request.body) &&
-         !request_ids.find(request.request_id) &&
-         !(needs_peers(request.levels.write) && levels.write_refusal(request));
 }
 
 bool Engine::State::awaits_contents(const Request& request) const {
@@ -401,16 +381,28 @@ void Engine::State::retry_held() {
   if (held.size() > 0 && config.wants_turn) config.wants_turn(kMillisecond);
 }
 
-std::optional<Refusal> Engine::State::write_refusal(const RequestBody& body) const {
+Engine::State::Admission Engine::State::admit_write(const RequestBody& body,
+                                                    const Request* client) {
+  if (std::optional<Refusal> why = access.refusal(true)) return {std::move(why)};
   // The founding group keeps the users after all its keys have moved.
   const bool is_exempt = parted.covers_all() && traits_of(body).scope == traits::kUsers;
   if ((fenced.covers_all() && !is_exempt) || fenced.touched_by(body)) {
-    return Refusal{Reason::kRecovering,
-                   "refused: these keys are switching to CP mode. Not applied; try again shortly."};
+    return {Refusal{
+        Reason::kRecovering,
+        "refused: these keys are switching to CP mode. Not applied; try again shortly."}};
   }
-  if (stop == Stop::kNo) return std::nullopt;
-  return Refusal{Reason::kShuttingDown,
-                 "refused: " + config.name + " is shutting down. Not applied. Use another node."};
+  if (stop != Stop::kNo) {
+    return {Refusal{
+        Reason::kShuttingDown,
+        "refused: " + config.name + " is shutting down. Not applied. Use another node."}};
+  }
+  Admission admission{disk_refusal(body)};
+  if (client == nullptr) return admission;
+  if (is_done_once(body)) admission.earlier = request_ids.find(client->request_id);
+  if (admission.lets_run() && needs_peers(client->levels.write)) {
+    admission.refusal = levels.write_refusal(*client);
+  }
+  return admission;
 }
 
 std::optional<Refusal> Engine::State::disk_refusal(const RequestBody& body) const {

@@ -37,6 +37,7 @@
 #include "ap/replica/recent_changes.h"
 #include "ap/replica/replica.h"
 #include "ap/replica/row_view.h"
+#include "engine/conversion_pace.h"
 #include "engine/watches.h"
 
 namespace capstan::ap {
@@ -110,8 +111,15 @@ struct Engine::State {
   void settle_request(const Request& request, Executed& done, Answer& answer);
   void finish_running(Answer& answer);
   void update_summary();
-  std::optional<Refusal> write_refusal(const RequestBody& body) const;
-  bool may_apply(const Request& request);
+  // A write runs only if this has neither field.
+  struct Admission {
+    std::optional<Refusal> refusal;
+    std::optional<Dot> earlier = {};  // the last write of an applied attempt of the request
+
+    bool lets_run() const { return !refusal && !earlier; }
+  };
+  // Decides on every write. `client` has its request ID and its levels, if it has any.
+  Admission admit_write(const RequestBody& body, const Request* client = nullptr);
   std::optional<Refusal> disk_refusal(const RequestBody& body) const;
   std::string who_has(const VersionVector& after) const;
   ReplyHeader header() const;
@@ -162,6 +170,7 @@ struct Engine::State {
   WalWriter wal{disk};
   LevelGate levels{config, clock.now(), replica, quorums};
   Checkpointer checkpointer{config, clock.now(), table, base, disk, jobs};
+  ConversionPace conversion_pace{table, base};
   PrefixSet fenced;  // keys that are switching to CP mode; clients cannot write them
   PrefixSet parted;  // keys that belong to other keyspaces; clients cannot watch them here
 

@@ -10,6 +10,8 @@
 
 namespace capstan::ap {
 
+class KeySteps;  // ap/engine/key_steps.h
+
 struct Executed {
   Reply reply;  // without header and outcome of a write: the engine fills them when durable
   bool at_quorum = false;  // the request's write level needs peers
@@ -17,6 +19,7 @@ struct Executed {
   Dot last;                          // of the last write, where there was one
   std::vector<Want> wants;           // that its client could not have
   std::vector<std::string> deleted;  // keys whose rows ap/legacy/reclaimer.h must remove
+  KeySteps* steps = nullptr;         // gets those of the running command, in a trial
 };
 
 }  // namespace capstan::ap

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "ap/engine/mutants.h"
 #include "ap/key/row_place.h"
 #include "ap/key/score_order.h"
 #include "core/util/sliced_task.h"
@@ -56,7 +57,7 @@ KeyData::KeyData(Replica& replica, const Table& table, Executed& done)
 
 KeyData::~KeyData() {
   open_.reset();
-  if (has_written_) replica_.editor().finish();
+  if (has_written_) finish_write();
   replica_.key_store().close_all();
 }
 
@@ -80,7 +81,7 @@ void KeyData::each_shown(const KeyBounds& bounds,
   }
   if (bounds.empty()) return;
   open_.reset();
-  replica_.editor().finish();
+  finish_write();
   const KeyClock clock = replica_.key_store().clock();
   const ByteView end =
       bounds.to.empty() ? kElementArea : std::min<ByteView>(bounds.to, kElementArea);
@@ -250,16 +251,69 @@ KeyEditor& KeyData::editor() {
   return replica_.editor();
 }
 
+void KeyData::finish_write() const {
+  note({KeyStep::Kind::kFinish});
+  replica_.editor().finish();
+}
+
+void KeyData::put_cell(ByteView key, ByteView element, std::string value) {
+  note({KeyStep::Kind::kPut, key, element, value});
+  wrote(editor().put(key, element, std::move(value)));
+}
+
+void KeyData::add_to_cell(ByteView key, ByteView element, const Amount& by, CounterKind kind) {
+  if (done_.steps != nullptr) {
+    note({KeyStep::Kind::kAdd, key, element, by.narrow() ? std::string() : by.text(),
+          by.narrow().value_or(0), std::to_underlying(kind)});
+  }
+  wrote(editor().add(key, element, by, kind));
+}
+
+void KeyData::renew(ByteView key, std::int64_t deadline, std::int64_t lease) {
+  note({.kind = KeyStep::Kind::kRenew, .key = key, .number = deadline, .detail = lease});
+  const Dot dot = editor().renew(key, deadline, lease);
+  if (!done_.wrote) wrote(dot);  // otherwise the client gets the ID of its own write
+}
+
+void KeyData::repeat(const KeyStep& step) {
+  using enum KeyStep::Kind;
+  switch (step.kind) {
+    case kPut:
+      return put_cell(step.key, step.element, std::string(step.text));
+    case kAdd: {
+      const std::optional<Amount> by =
+          step.text.empty() ? Amount(step.number) : Amount::parse(step.text);
+      CAPSTAN_ASSERT(by);
+      return add_to_cell(step.key, step.element, *by, static_cast<CounterKind>(step.detail));
+    }
+    case kRemove:
+      return wrote(editor().remove(step.key, step.element));
+    case kRenew:
+      return renew(step.key, step.number, step.detail);
+    case kClear:
+      return clear(std::string(step.key));
+    case kFinish:
+      if (!mutants::repeated_steps_join) finish_write();
+      return replica_.key_store().close_all();
+    case kListEvent:
+      return name_list_event(step.text);
+  }
+}
+
+void KeyData::name_list_event(std::string_view event) {
+  note({.kind = KeyStep::Kind::kListEvent, .text = event});
+  ClientStore::name_list_event(event);
+}
+
 void KeyData::put(const std::string& name, std::string value) {
   const auto [key, element] = place_of(name);
-  const Dot dot = is_lease(name) ? editor().add(key, element + value, 0, CounterKind::kInteger)
-                                 : editor().put(key, element, std::move(value));
-  wrote(dot);
+  is_lease(name) ? add_to_cell(key, element + value, 0, CounterKind::kInteger)
+                 : put_cell(key, element, std::move(value));
 }
 
 void KeyData::add(const std::string& name, std::int64_t by) {
   const auto [key, element] = place_of(name);
-  wrote(editor().add(key, element, by, CounterKind::kInteger));
+  add_to_cell(key, element, by, CounterKind::kInteger);
 }
 
 void KeyData::add_up_to(const std::string& name, const std::string& sum, CounterKind kind) {
@@ -270,25 +324,26 @@ void KeyData::add_up_to(const std::string& name, const std::string& sum, Counter
   const std::optional<Amount> target =
       kind == CounterKind::kScore ? data::exact_value(sum, kind) : Amount::parse(sum);
   if (!base || !target) return put(name, sum);
-  wrote(editor().add(key, element, *target - *base - old.sum.value_or(0), kind));
+  add_to_cell(key, element, *target - *base - old.sum.value_or(0), kind);
 }
 
 // A remove-wins set writes its markers as TTLs that never end.
 void KeyData::give(const std::string& key, std::int64_t deadline, std::int64_t lease) {
   if (is_element(key) && is_marker_row(expiry_name(key))) return keep(expiry_name(key));
-  const Dot dot = editor().renew(key, deadline >= kNever ? KeyTtl::kNoDeadline : deadline, lease);
-  if (!done_.wrote) wrote(dot);  // otherwise the client gets the ID of its own write
+  renew(key, deadline >= kNever ? KeyTtl::kNoDeadline : deadline, lease);
 }
 
 void KeyData::erase(const std::string& name) {
   if (is_ttl_row(name)) return give(name.substr(expiry_set().size()), kNever, 0);
   const auto [key, element] = place_of(name);
+  note({KeyStep::Kind::kRemove, key, element});
   wrote(editor().remove(key, element));
 }
 
 void KeyData::end(const std::string& /*name*/) { CAPSTAN_ASSERT(false); }
 
 void KeyData::clear(const std::string& key) {
+  note({KeyStep::Kind::kClear, key});
   if (const Dot dot = editor().clear(key)) wrote(dot);
 }
 

@@ -13,6 +13,7 @@
 #include <vector>
 
 #include "ap/engine/client_store.h"
+#include "ap/engine/key_steps.h"
 #include "datatypes/collection_index.h"
 
 namespace capstan::ap {
@@ -60,6 +61,9 @@ class KeyData final : public ClientStore, private CollectionIndex, private KeyIn
   void end(const std::string& name) override;
   void clear(const std::string& key) override;
   void revoke(const std::string& key) override { clear(key); }
+  void name_list_event(std::string_view event) override;
+  // Applies a step that a trial has made.
+  void repeat(const KeyStep& step);
 
   bool clears_keys() const override { return true; }
   bool expires() const override { return true; }
@@ -88,6 +92,13 @@ class KeyData final : public ClientStore, private CollectionIndex, private KeyIn
   const std::vector<std::string>* sorted_in_memory(Open& key) const;
   void each_cell(const std::string& from, const std::string& to, const CellVisitor& visit) const;
   KeyEditor& editor();
+  void note(const KeyStep& step) const {
+    if (done_.steps != nullptr) done_.steps->add(step);
+  }
+  void finish_write() const;
+  void put_cell(ByteView key, ByteView element, std::string value);
+  void add_to_cell(ByteView key, ByteView element, const Amount& by, CounterKind kind);
+  void renew(ByteView key, std::int64_t deadline, std::int64_t lease);
 
   mutable std::shared_ptr<Open> open_;  // the last key that was read
   bool has_written_ = false;

@@ -74,6 +74,7 @@ CAPSTAN_ENGINE_MUTANT(orphan_ttl_dropped);      // an excluded member does not r
 CAPSTAN_ENGINE_MUTANT(orphan_renewal_dropped);  // it reports a renewal without the contents
 CAPSTAN_ENGINE_MUTANT(orphan_delete_dropped);   // nor its delete of another member's orphan
 CAPSTAN_ENGINE_MUTANT(orphan_persist_dropped);  // nor its removal of that orphan's TTL
+CAPSTAN_ENGINE_MUTANT(repeated_steps_join);     // the commands of a script share one dot
 
 #undef CAPSTAN_ENGINE_MUTANT
 

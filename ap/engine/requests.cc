@@ -193,9 +193,7 @@ TxnResult Requests::txn(const TxnRequest& request, Executed& done) {
     } else if (const auto* nested = std::get_if<TxnRequest>(&op.op)) {
       response.result = txn(*nested, done);
     } else if (const auto* data = std::get_if<DataRequest>(&op.op)) {
-      const DataCommand& command = *command_of(*data);
-      response.result = is_script(command) ? run_script(*data, done)
-                                           : rules_->run(command, *data, write_for(done));
+      response.result = run_command(*data, done);
     }
     response.revision = replica_.revision();
   }

@@ -12,7 +12,7 @@
 
 #include "ap/engine/data_rules.h"
 #include "ap/engine/executed.h"
-#include "ap/engine/script_effects.h"
+#include "ap/engine/trial_effects.h"
 #include "ap/replica/replica.h"
 #include "core/api/command_batch.h"
 #include "core/api/key_range.h"
@@ -49,7 +49,8 @@ class Requests {
   };
   Plan plan(const RequestBody& body) const;
   // Range, Put, DeleteRange or Txn. A write that can still be refused after its first effect runs
-  // as a trial, and then runs for real only if that has written data. A refusal changes nothing.
+  // as a trial. If that has written data, the effects of its commands are applied for real, and its
+  // other operations are repeated, because their results have revisions. A refusal changes nothing.
   Executed execute(const RequestBody& body, Plan plan);
   // For ap/engine/batch_run.h. These return false, and do not run the command, if it needs a wait,
   // a trial or an error reply.
@@ -74,6 +75,8 @@ class Requests {
   std::optional<Reply> refuse(const TxnRequest& request) const;
 
   RangeResult range(const RangeRequest& request);
+  DataResult run_command(const DataRequest& request, Executed& done);
+  DataResult apply_effect(Executed& done);
   DataResult run_script(const DataRequest& script, Executed& done);
   TxnResult txn(const TxnRequest& request, Executed& done);
 
@@ -82,7 +85,7 @@ class Requests {
   const std::unique_ptr<DataRules>& rules_;
   const RequestLimits limits_;
   const ScriptEnvironment scripts_;
-  ScriptEffects effects_;
+  TrialEffects effects_;
   RequestBudget budget_;  // of the running request
   bool at_quorum_ = false;
   bool has_trial_ = false;

@@ -79,7 +79,7 @@ Executed Requests::execute(const RequestBody& body, Plan plan) {
   if (!plan.cheap && table_.work() - work_before_turn_ > kTableWorkPerIteration) {
     return refused_as_busy();
   }
-  const ScriptEffects::Scope scope{effects_};
+  const TrialEffects::Scope scope{effects_};
   if (!is_write(body)) {
     budget_ = RequestBudget(limits_for_read(body, limits_.at(replica_.cluster_version())));
     budget_.observe(table_);
@@ -117,10 +117,44 @@ Executed Requests::execute(const RequestBody& body, Plan plan) {
   return done;
 }
 
-// Only the real run of a write has no limits.
+// Only the real run of a write has no limits. The commands of a script are part of its effect.
+DataResult Requests::run_command(const DataRequest& request, Executed& done) {
+  const DataCommand& command = *command_of(request);
+  const auto run = [&] {
+    return is_script(command) ? run_script(request, done)
+                              : rules_->run(command, request, write_for(done));
+  };
+  if (rules_->rows() != nullptr || done.steps != nullptr) return run();
+  if (!replica_.in_trial()) return has_trial_ && !budget_.limited() ? apply_effect(done) : run();
+  TrialEffects::Effect effect;
+  const auto earlier_wants = std::ssize(done.wants);
+  done.steps = &effect.steps;
+  DataResult result = run();
+  done.steps = nullptr;
+  if (budget_.exceeded()) return result;
+  effect.result = result;
+  effect.wants.assign(done.wants.begin() + earlier_wants, done.wants.end());
+  effects_.add(std::move(effect));
+  return result;
+}
+
+DataResult Requests::apply_effect(Executed& done) {
+  TrialEffects::Effect effect = effects_.take();
+  KeyData store(replica_, table_, done);
+  effect.steps.take_each([&](const KeyStep& step) {
+    if (!step.key.empty()) budget_.write(step.key.size() + step.element.size() + step.text.size());
+    store.repeat(step);
+  });
+  std::ranges::move(effect.wants, std::back_inserter(done.wants));
+  budget_.hold(result_bytes(effect.result));
+  return std::move(effect.result);
+}
+
 DataResult Requests::run_script(const DataRequest& script, Executed& done) {
+  const bool repeats_commands = rules_->rows() != nullptr;
   if (!budget_.limited()) {
-    ScriptEffects::Script tried = effects_.take();
+    CAPSTAN_ASSERT(repeats_commands);
+    TrialEffects::Effect tried = effects_.take();
     if (mutants::script_effect_dropped && tried.writes.success.size() > 1) {
       tried.writes.success.pop_back();
     }
@@ -137,13 +171,17 @@ DataResult Requests::run_script(const DataRequest& script, Executed& done) {
                     "refused: the script uses a command that requires CP mode, such as a "
                     "conditional write or a stream. Not applied.");
     }
-    if (is_write) std::ranges::move(command.success, std::back_inserter(writes.success));
+    if (is_write && repeats_commands) {
+      std::ranges::move(command.success, std::back_inserter(writes.success));
+    }
   };
   DataResult result =
       ScriptHost::run(scripts_, {Mode::kAp, table_, budget_, replica_.wall(), execute}, script);
   if (std::holds_alternative<DataError>(result.value)) result.mode_refusal = last_refusal;
   budget_.hold(result_bytes(result));
-  if (!budget_.exceeded()) effects_.add({std::move(writes), result});
+  if (repeats_commands && !budget_.exceeded()) {
+    effects_.add({.result = result, .writes = std::move(writes)});
+  }
   return result;
 }
 

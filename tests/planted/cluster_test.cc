@@ -286,6 +286,10 @@ TEST_CASE("cluster mutants: no request waits for a merge that the disk has stopp
   check_scenario_catches(ap::mutants::refused_write_merges, scenario);
 }
 
+TEST_CASE("cluster mutants: the steps of a trial keep their dots") {
+  check_scenario_catches(ap::mutants::repeated_steps_join, script_keeps_its_dots);
+}
+
 TEST_CASE("cluster mutants: SCAN and backups wait for their part of a sync") {
   check_scenario_catches(ap::mutants::page_ends_early, scan_page_during_merge);
   check_scenario_catches(node::mutants::backup_ignores_merge, backup_during_merge);

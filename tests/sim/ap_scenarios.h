@@ -14,6 +14,7 @@
 #include <vector>
 
 #include "ap/engine/engine.h"
+#include "datatypes/script_call.h"
 #include "tests/sim/quiet_cluster.h"
 
 namespace capstan::sim {
@@ -135,6 +136,40 @@ inline std::string scan_page_during_merge() {
     if (std::get<std::string>(keys_and_types[i].value) != key) return "the page lacks " + key;
   }
   return world.replica().keys() < SlowMerge::kKeys / 2 ? "" : "the page waits for later keys";
+}
+
+// The steps of a script are applied after its trial, and each command must take its own dot again.
+inline std::string script_keeps_its_dots() {
+  const capstan::test::KeyLayout keys;
+  QuietCluster world(Mode::kAp);
+  REQUIRE(world.insist(0, KeyspaceRequest{.action = KeyspaceRequest::Action::kConfigure,
+                                          .rule = {.scripts = ScriptRule::kWrite}}));
+  const ScriptCall call{.source = "for i = 1, 3 do redis.call('hset', KEYS[1], i, i) end",
+                        .keys = {"h"}};
+  const TxnRequest script{{}, {{call.request()}}, {}, true};
+  const auto first = world.insist(0, script), second = world.insist(0, script);
+  REQUIRE((first && second));
+  const std::uint64_t dots = second->write_id.sequence.value - first->write_id.sequence.value;
+  return dots == 3 ? "" : "three commands have taken " + std::to_string(dots) + " dots";
+}
+
+// A stored result needs a trial, and its sources are much larger than it.
+inline std::string stored_result_reads_once() {
+  const capstan::test::KeyLayout keys;
+  QuietCluster world(Mode::kAp, 1);
+  for (const std::string key : {"a", "b"}) {
+    std::vector<std::string> add{"sadd", key, "both"};
+    for (int i = 0; i < 5'000; ++i) add.push_back(key + std::to_string(i));
+    REQUIRE(world.insist(0, redis_command(std::move(add))));
+  }
+  const Table& table = world.cluster.node(0).machine()->ap_engine()->table();
+  const auto work_of = [&](std::vector<std::string> command) {
+    const std::uint64_t before = table.work();
+    REQUIRE(world.insist(0, redis_command(std::move(command))));
+    return table.work() - before;
+  };
+  const std::uint64_t read = work_of({"sinter", "a", "b"});
+  return work_of({"sinterstore", "c", "a", "b"}) < read * 3 / 2 ? "" : "the command ran twice";
 }
 
 inline std::string backup_during_merge() {

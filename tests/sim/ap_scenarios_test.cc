@@ -17,6 +17,11 @@ TEST_CASE("ap: the loss of the only copy raises the alarm") { CHECK(only_copy_is
 
 TEST_CASE("ap: a SCAN page waits only for its own keys") { CHECK(scan_page_during_merge() == ""); }
 
+TEST_CASE("ap: a command runs once, and its steps keep their dots") {
+  CHECK(stored_result_reads_once() == "");
+  CHECK(script_keeps_its_dots() == "");
+}
+
 TEST_CASE("ap: no request waits for a merge that the disk has stopped") {
   CHECK(disk_stops_merge(Volume::Fill::kCheckpointsWait) == "");
   CHECK(disk_stops_merge(Volume::Fill::kWalWaits) == "");
