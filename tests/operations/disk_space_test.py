@@ -246,6 +246,12 @@ def data_of_version_4_converts_on_a_disk_with_30_percent_free(placement, value_b
             space = os.statvfs(disks[0])
             return space.f_bavail / space.f_blocks
 
+        def checkpoint():
+            metric = "capstan_checkpoint_duration_seconds_count"
+            before = node.metrics()[metric]
+            node.api("defragment")
+            wait_until(lambda: node.metrics()[metric] > before, "a checkpoint")
+
         def fields(first):
             return [x for field in range(first, first + 20) for x in (f"{field:08}", value)]
 
@@ -253,15 +259,17 @@ def data_of_version_4_converts_on_a_disk_with_30_percent_free(placement, value_b
             batch = range(keys, keys + 40_000 // (value_bytes + 60))
             node.pipeline(("HSET", key, *fields(20 * i)) for i in batch for key in ("large", i))
             keys = batch.stop
-            cluster.restart()  # with a checkpoint
+            checkpoint()
         cluster.stop()
         fill(disks[0], leave=min(int(free_share() * 96 * MIB), 96 * MIB * 3 // 10))
         node.flags = flags
         cluster.start()
         eventually_equal(lambda: node.check_running() and node.status()["unconverted_stores"], 0)
-        cluster.restart()
+        node.redis("SET", "new", "v")
+        checkpoint()
+        cluster.crash_and_restart()
         assert_equal(node.pipeline([("HLEN", "large"), ("DBSIZE",), ("SET", "new", "v")]),
-                     [20 * keys, keys + 1, "OK"])
+                     [20 * keys, keys + 2, "OK"])
         sample = [("HMGET", key, *fields(20 * i)[::2]) for i in range(0, keys, 7)
                   for key in ("large", i)]
         assert_equal(node.pipeline(sample), [[value] * 20] * len(sample))

@@ -156,7 +156,9 @@ inline std::string script_keeps_its_dots() {
 // A stored result needs a trial, and its sources are much larger than it.
 inline std::string stored_result_reads_once() {
   const capstan::test::KeyLayout keys;
-  QuietCluster world(Mode::kAp, 1);
+  Options options;
+  options.low_request_limits = false;
+  QuietCluster world(Mode::kAp, 1, options);
   for (const std::string key : {"a", "b"}) {
     std::vector<std::string> add{"sadd", key, "both"};
     for (int i = 0; i < 5'000; ++i) add.push_back(key + std::to_string(i));

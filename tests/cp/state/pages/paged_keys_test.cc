@@ -92,7 +92,7 @@ TEST_CASE("paged keys: rows can be prefetched between the slices of a rollback")
   };
   store.machine.set_page_bytes(30);
   REQUIRE(!store.run(add_members(0)).refusal);
-  const RequestLimits limits{.write_bytes = 4 << 20};
+  const RequestLimits limits{.write_bytes = 2 << 20};
   const std::string refused =
       cp::encode_command({{NodeId{2}, 1}, {1}}, "", add_members(40'000), {}, {1}, limits);
   const cp::Mvcc& mvcc = store.machine.mvcc();
