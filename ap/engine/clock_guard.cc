@@ -2,6 +2,7 @@
 
 #include <variant>
 
+#include "ap/key/mutants.h"
 #include "ap/wire/mutants.h"
 #include "core/util/clock_offsets.h"
 
@@ -60,6 +61,10 @@ bool ClockGuard::admits(const Body& body, const Context& context) {
   if (!first_heartbeat_) first_heartbeat_ = now_.monotonic;
   const bool incomplete = measured ? wrong && !(upgraded && conclusive) : upgraded;
   if (incomplete && now_.monotonic - *first_heartbeat_ < kSecond) return false;
+
+  // A correction writes to keys. A merge in parts needs no peer to finish.
+  const bool merges = replica_.has_partial_merge() && !key_mutants::clock_corrected_between_parts;
+  if (wrong && upgraded && merges) return false;
 
   if (!measured) clock_.trust_wall_clock();
   verified_();

@@ -40,6 +40,7 @@ CAPSTAN_KEY_MUTANT(outline_keeps_root);
 CAPSTAN_KEY_MUTANT(last_part_precedes_checkpoint);
 CAPSTAN_KEY_MUTANT(partial_merge_forgotten);
 CAPSTAN_KEY_MUTANT(stale_part_forgotten);
+CAPSTAN_KEY_MUTANT(clock_corrected_between_parts);
 // Conversion (ap/legacy/legacy.h)
 CAPSTAN_KEY_MUTANT(mark_converted_to_delete);
 CAPSTAN_KEY_MUTANT(seal_unconverted);

@@ -91,6 +91,7 @@ TEST_CASE("mutants: every broken rule of an engine that stores keys is caught") 
       {&expiry_omits_totals, ap::test::crash_follows_expiry_in_merge},
       {&expiry_logged_apart, ap::test::crash_follows_expiry_in_merge},
       {&replayed_expiry_verified, ap::test::fast_clock_expires_staged_key},
+      {&clock_corrected_between_parts, ap::test::clock_is_corrected_between_parts},
       {&senders_totals_dropped, ap::test::renewal_follows_expiry_in_batch},
       {&empty_key_split, ap::test::split_command_empties_key},
       {&renewed_key_stays_due, ap::test::expiry_follows_renewed_keys},

@@ -66,6 +66,30 @@ inline std::string crash_between_parts() {
   return "";
 }
 
+// Node 2 restarts with a fast clock and writes. A peer reveals the wrong clock while the last part
+// of a key waits for a checkpoint. A sync can hold a key twice, so a correction could concern that
+// key.
+inline std::string clock_is_corrected_between_parts() {
+  EngineWorld world(3);
+  use_small_slices(world);
+  redis(world, 0, "hset h first v");
+  stage_parts(world, "hset h last v");
+  world.hold_checkpoints(2, false);
+  while (world.store(2).disk->work()) continue;
+  world.crash(2);
+  world.set_clock_error(2, 10'800 * kSecond);
+  world.start(2);
+  world.hold_checkpoints(2, true);
+  world.run(kSecondTicks);
+  redis(world, 2, "set other early");
+  world.heal();
+  world.run(3 * kSecondTicks);
+  if (!world.engine(2).fingerprint().provisional) return "the correction has not waited";
+  world.hold_checkpoints(2, false);
+  redis(world, 0, "set other late");
+  return expect_everywhere(world, "hlen h; get other", "22; late");
+}
+
 // A node on a new disk crashes before a checkpoint has recorded the end of its full sync, so it
 // merges that sync again. It has received a later write meanwhile, and reaches no peer.
 inline std::string full_sync_is_merged_again() {

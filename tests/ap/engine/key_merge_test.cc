@@ -13,6 +13,10 @@ TEST_CASE_FIXTURE(KeyLayout, "ap key merges: a crash between two parts changes n
   CHECK(crash_between_parts() == "");
 }
 
+TEST_CASE_FIXTURE(KeyLayout, "ap key merges: a clock is corrected after the last part") {
+  CHECK(clock_is_corrected_between_parts() == "");
+}
+
 TEST_CASE_FIXTURE(KeyLayout, "ap key merges: a repeated full sync discards no later write") {
   CHECK(full_sync_is_merged_again() == "");
 }
