@@ -119,14 +119,14 @@ def a_sorted_run_hides_older_rows(node):
         return letter * (WIDTHS[number // 10 % len(WIDTHS)] if number % 10 == 1 else 900)
 
     with both_servers(node) as send:
-        for lines in ([f"hset h {i} {value(i, 'a')}" for i in range(10_000)],
-                      [f"hset h {i} {value(i, 'b')}" for i in range(1, 10_000, 4)],
-                      [f"hdel h {i}" for i in range(0, 10_000, 3)]):
+        for lines in ([f"hset h {i} {value(i, 'a')}" for i in range(20_000)],
+                      [f"hset h {i} {value(i, 'b')}" for i in range(1, 20_000, 4)],
+                      [f"hdel h {i}" for i in range(0, 20_000, 3)]):
             send(lines)
             node.cluster.checkpoint()
             send(["hgetall h"])
         node.cluster.crash_and_restart()
-        send(f"hget h {i}" for i in range(10_000))
+        send(f"hget h {i}" for i in range(20_000))
     with open(node.data / "base.lmdb", "rb") as file:
         assert b"manifest" in file.read(64 << 20), "no run was written"
 

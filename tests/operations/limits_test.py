@@ -15,7 +15,7 @@ NOT_IN_A_REQUEST = {  # no command of a script or MULTI reaches these
     "gzip request", "TOML file", "etcd's YAML file", "Connections", "`SCAN` cursors of a node",
     "Their requests and unsent replies", "Requests in progress per connection", "Watches",
     "Requests in progress per node", "Subscriptions per connection", "Blocking pop",
-    "Distinct waiting password checks; relayed requests"}
+    "Distinct waiting password checks; relayed requests", "New connection"}
 # These commands fit a script's limits, or Lua cannot pass that many arguments.
 ONLY_IN_MULTI = {"Redis command", "`MULTI`, `MGET`, `MSET`", "Published messages of a `MULTI`",
                  "Redis command or `MULTI` in total"}
