@@ -99,7 +99,6 @@ std::string KeyspaceRegisters::check_across(bool all_took_part) const {
   const auto must_see = [&](const Seen& read, const Seen& write) {
     if (read.op.key != write.op.key || write.op.end >= read.op.start) return false;
     if (!all_took_part) return read.after == &write && write.mode == Mode::kCp;
-    if (read.is_misrouted || write.is_misrouted) return read.after == &write && !write.is_misrouted;
     return read.after == &write || write.mode == Mode::kCp || read.mode == Mode::kCp;
   };
   const auto overwrites = [](const Seen& write, const Seen& old) {
@@ -117,6 +116,10 @@ std::string KeyspaceRegisters::check_across(bool all_took_part) const {
     if (shown && !writes.contains(*shown)) continue;  // nobody knows when that was written
     for (const auto& [value, write] : writes) {
       if (!must_see(read, *write) || (shown && !overwrites(*write, *writes.at(*shown)))) continue;
+      if (write->is_misrouted || (read.is_misrouted && read.after != write)) {
+        cluster_.counters.add("writes missed because a node knew no keyspace");
+        continue;
+      }
       return read.op.key + " was read as " + shown.value_or("nothing") + " in epoch " +
              std::to_string(read.epoch.value) + " after " + value +
              " had taken its place in epoch " + std::to_string(write->epoch.value);
