@@ -350,12 +350,16 @@ endforeach()
 
 # ---- Simulations and mutants
 
-# The engine's tests again, with each key stored as one CRDT. The suite `rows` describes only the
-# other layout.
+# The tests of the engine and the replica again, with each key stored as one CRDT. The suite `rows`
+# describes only the other layout.
 capstan_suite(ap/engine/as_keys LABELS unit SECONDS 40
   COMMAND env CAPSTAN_TEST_KEY_LAYOUT=1 CAPSTAN_SHARE=20 ${CMAKE_CROSSCOMPILING_EMULATOR}
     $<TARGET_FILE:ap_tests> --source-file=*tests/ap/engine/* --source-file-exclude=*key_layout*
     --test-suite-exclude=rows)
+capstan_suite(ap/replica/as_keys LABELS unit SECONDS 20
+  COMMAND env CAPSTAN_TEST_KEY_LAYOUT=1 CAPSTAN_SHARE=20 ${CMAKE_CROSSCOMPILING_EMULATOR}
+    $<TARGET_FILE:ap_tests> --source-file=*tests/ap/replica/* --test-suite-exclude=rows
+    --source-file-exclude=*schedule_test*,*expiry_model_test*)
 capstan_suite(laws/as_keys LABELS unit SECONDS 20
   COMMAND env CAPSTAN_TEST_KEY_LAYOUT=1 CAPSTAN_SHARE=20 ${CMAKE_CROSSCOMPILING_EMULATOR}
     $<TARGET_FILE:laws_tests> --source-file-exclude=*key_test*)

@@ -45,7 +45,7 @@ bool FatesSearch::advance(Replica& replica, const Table& table) {
   return read_books(replica);
 }
 
-bool FatesSearch::read_cells(const Replica& replica, const Table& table) {
+bool FatesSearch::read_cells(Replica& replica, const Table& table) {
   std::size_t count = 0;
   bool more = false;
   const auto read_row = [&](ByteView key, ByteView bytes) {
@@ -65,6 +65,7 @@ bool FatesSearch::read_cells(const Replica& replica, const Table& table) {
       next_key_ = key.name();
       return false;
     }
+    note_deleted_increments(replica.books(), key);
     each_fate(key, replica.books().log(), [&](const Dot& dot, WriteFate fate) {
       ++count;
       note(dot, fate);

@@ -50,7 +50,7 @@ class FatesSearch {
     std::vector<WriteFate> found;  // of each
   };
   void note(const Dot& dot, WriteFate fate);
-  bool read_cells(const Replica& replica, const Table& table);
+  bool read_cells(Replica& replica, const Table& table);
   bool read_books(Replica& replica);
 
   std::vector<Part> parts_;

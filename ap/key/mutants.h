@@ -35,6 +35,12 @@ CAPSTAN_KEY_MUTANT(salvaged_persist_dropped);
 CAPSTAN_KEY_MUTANT(salvaged_deadline_ends_all);
 CAPSTAN_KEY_MUTANT(salvaged_expiry_beats_renewal);
 CAPSTAN_KEY_MUTANT(salvaged_delete_lacks_total);
+CAPSTAN_KEY_MUTANT(restored_slot_awaited);
+CAPSTAN_KEY_MUTANT(restored_slot_forgotten);
+CAPSTAN_KEY_MUTANT(restored_member_renamed);
+CAPSTAN_KEY_MUTANT(salvaged_ttl_repeated);
+CAPSTAN_KEY_MUTANT(undone_removal_unlisted);
+CAPSTAN_KEY_MUTANT(deleted_increment_merged);
 CAPSTAN_KEY_MUTANT(outline_keeps_root);
 // Parts of a large key (ap/replica/partial_merges.h)
 CAPSTAN_KEY_MUTANT(last_part_precedes_checkpoint);

@@ -19,7 +19,7 @@
 namespace capstan::ap {
 namespace {
 
-constexpr std::uint64_t kNotesString = 64, kNotesScheduled = 128;
+constexpr std::uint64_t kNotesString = 64, kNotesScheduled = 128, kNotesAwaitsOriginal = 256;
 constexpr std::array kNotesFlags{&KeyNotes::has_score_tree,      &KeyNotes::awaits_time,
                                  &KeyNotes::awaits_write,        &KeyNotes::has_hidden_values,
                                  &KeyNotes::awaits_first_member, &KeyNotes::has_old_rows};
@@ -60,6 +60,7 @@ void StoredKey::load(ByteView head_row) {
   for (std::size_t bit = 0; flags % kNotesString >> bit != 0; ++bit) {
     notes_.*kNotesFlags[bit] = (flags >> bit & 1) != 0;
   }
+  notes_.awaits_original = (flags & kNotesAwaitsOriginal) != 0;
   notes_.changed = {in.number()};
   if ((flags & kNotesString) != 0) {
     notes_.mod = {notes_.changed.value - in.number()};
@@ -96,6 +97,7 @@ void StoredKey::save() {
   out.upkeep(upkeep_);
   std::uint64_t flags = notes_.version > 0 ? kNotesString : 0;
   if (notes_.scheduled != KeyTtl::kNoDeadline) flags |= kNotesScheduled;
+  if (notes_.awaits_original) flags |= kNotesAwaitsOriginal;
   for (std::size_t bit = 0; bit < kNotesFlags.size(); ++bit) {
     if (notes_.*kNotesFlags[bit]) flags |= std::uint64_t{1} << bit;
   }

@@ -34,8 +34,10 @@ struct KeyNotes {
   bool has_hidden_values = false;
   bool awaits_first_member = false;  // to make a stable expiry a delete
   bool has_old_rows = false;         // ap/legacy/legacy.h has yet to move some cells
+  // Of a restored slot (ap/replica/rebuild.h). A full sync must send the key until it arrives.
+  bool awaits_original = false;
 
-  bool has_garbage() const { return awaits_time || awaits_write; }
+  bool has_garbage() const { return awaits_time || awaits_write || awaits_original; }
 };
 
 // The digest of a key, or zero for any other row of kKeySpace.

@@ -63,6 +63,26 @@ void each_fate(const StoredKey& key, const ConflictLog& log,
   });
 }
 
+// A slot keeps its total at the delete (C2 in crdt/key/cell.h), which names the last increment.
+void note_deleted_increments(Books& books, const StoredKey& key) {
+  if (key.head().cleared().empty() || key_mutants::deleted_increment_merged) return;
+  const auto all = [](const CellSummary& /*summary*/) { return true; };
+  key.cells().scan({}, all, [&](ByteView /*element*/, const KeyCell& cell) {
+    SlicedTask::count_work();
+    for (const KeySlot& slot : cell.slots) {
+      for (const KeySlot::Total& total : slot.totals) {
+        const Dot write{slot.actor, total.at};
+        if (total.at == slot.last || total.at <= slot.removed || !key.head().is_cleared(write)) {
+          continue;
+        }
+        const bool has_expired = fate_of_hidden(key.head(), write) == WriteFate::kExpired;
+        has_expired ? books.expired(write) : books.reset(write);
+      }
+    }
+    return true;
+  });
+}
+
 void note_write(Books& books, const Dot& write, const KeyState& delta) {
   const auto is_written = [&](const auto& entry) { return entry.second.reg.tag.dot == write; };
   if (std::ranges::none_of(delta.cells, is_written)) books.merged(write);

@@ -20,6 +20,9 @@ namespace capstan::ap {
 // lists one of them.
 void each_fate(const StoredKey& key, const ConflictLog& log,
                const std::function<void(const Dot&, WriteFate)>& visit);
+// A delete visits no cell. The ledger therefore learns at a query which increments it has taken
+// from a slot that has grown since.
+void note_deleted_increments(Books& books, const StoredKey& key);
 
 // Enters a write that leaves no register to tell its status, such as an EXPIRE or an increment.
 void note_write(Books& books, const Dot& write, const KeyState& delta);

@@ -8,6 +8,7 @@
 #include "ap/replica/late_write.h"
 #include "ap/replica/unstamped_deletes.h"
 #include "ap/wire/mutants.h"
+#include "datatypes/data_removals.h"
 
 namespace capstan::ap {
 
@@ -53,7 +54,10 @@ void KeyRestorer::restore() {
   if (std::ranges::none_of(salvaged_.head.writers(), has_unseen)) return;
   repeat_deletes();
   for (const auto& [element, cell] : salvaged_.cells) {
-    for (const KeySlot& slot : cell.slots) repeat_removal(element, slot);
+    for (const KeySlot& slot : cell.slots) {
+      report_undone_removal(element, slot);
+      repeat_removal(element, slot);
+    }
     if (cell.reg.tag.dot) restore_register(element, cell.reg);
     for (const KeySlot& slot : cell.slots) restore_slot(element, slot);
   }
@@ -167,7 +171,10 @@ void KeyRestorer::restore_register(const std::string& element, const KeyRegister
                               &loser == &reg && element == kOwnCell ? view_.deadline() : 0);
   };
   if (verdict == Verdict::kConflict && (is_value || reg.deletes)) log(reg);
-  if (element == kOwnCell && is_value) has_string_ = verdict == Verdict::kMerge || is_restored;
+  // If this member has restored the string, it has restored the TTL in the same WAL record.
+  const bool lacks_ttl = is_restored && (now.tag.dot.actor.node != parts_.causal.node() ||
+                                         key_mutants::salvaged_ttl_repeated);
+  if (element == kOwnCell && is_value) has_string_ = verdict == Verdict::kMerge || lacks_ttl;
   if (verdict != Verdict::kMerge) return;
   // Only an edit of the same string keeps its TTL.
   if (is_value && is_rival_shown && now.origin != reg.origin) {
@@ -194,6 +201,22 @@ void KeyRestorer::repeat_removal(const std::string& element, const KeySlot& slot
   parts_.editor.join_slot(key_, element, removed);
 }
 
+// The slot's member is corrupted too. It restores the amount if it had not seen the removal.
+void KeyRestorer::report_undone_removal(const std::string& element, const KeySlot& slot) {
+  const Sequence cleared = salvaged_.head.writer(slot.actor).cleared;
+  const Dot last{slot.actor, std::clamp(cleared, slot.removed, slot.last)};
+  if (!is_unseen(last) || is_missing(last) || key_mutants::undone_removal_unlisted) return;
+  const KeyCell now = current(element);
+  const KeySlot* known = now.find(slot.actor);
+  if (known != nullptr && (known->begun > slot.begun || known->last >= last.sequence)) return;
+  const bool is_same = known != nullptr && known->begun == slot.begun;
+  const Amount amount = slot.total_at(last.sequence) - (is_same ? known->total_at(known->last) : 0);
+  if (amount == 0) return;
+  parts_.editor.log_durably(
+      *parts_.keys.read(key_),
+      {KeyLoss::Cause::kConcurrentWrite, element, last, {{}, amount, slot.kind}});
+}
+
 void KeyRestorer::restore_slot(const std::string& element, const KeySlot& slot) {
   const Sequence floor = slot.floor(view_.visible());
   if (floor == slot.last || !is_missing(slot.dot())) return;
@@ -216,13 +239,17 @@ void KeyRestorer::restore_slot(const std::string& element, const KeySlot& slot) 
        .is_partly_applied = !is_exact,
        .may_be_removed = may_be_removed});
   if (verdict == Verdict::kSuperseded) return;
+  // The markers of a remove-wins set wait until they and their additions are stable, so those take
+  // a new dot. A collected marker still defeats a late original (ap/replica/unstamped_deletes.h).
+  const bool must_become_stable = is_element(key_) || data::added_element(row) ||
+                                  (key_mutants::restored_member_renamed && slot.totals.empty());
   if (may_be_removed) {
     parts_.books.addition_lost(row, slot.dot(), {Hlc::at(parts_.causal.time().earliest), {}});
   } else if (verdict == Verdict::kConflict) {
     parts_.editor.log_durably(
         *parts_.keys.read(key_),
         {KeyLoss::Cause::kConcurrentWrite, element, slot.dot(), {{}, rest, slot.kind}});
-  } else if (is_exact && !slot.totals.empty() && !mutants::restored_slot_renamed) {
+  } else if (is_exact && !must_become_stable && !mutants::restored_slot_renamed) {
     KeySlot restored = slot;
     const bool is_kept = is_same && is_renewed(known->dot());
     if (floor >= slot.begun && !is_kept) restored.removed = floor;

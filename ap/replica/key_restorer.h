@@ -49,6 +49,7 @@ class KeyRestorer {
   void delete_from_cells(const Dot& last);
   void restore_register(const std::string& element, const KeyRegister& reg);
   void repeat_removal(const std::string& element, const KeySlot& slot);
+  void report_undone_removal(const std::string& element, const KeySlot& slot);
   void restore_slot(const std::string& element, const KeySlot& slot);
   void restore_ttl();
 

@@ -98,7 +98,7 @@ bool KeySweeper::visit(const KeySchedule::Visit& visit, const Permissions& may, 
   }
   const bool is_due = may.is_first || (visit.is_timed && notes.awaits_first_member);
   const Dot dot = may.may_write && is_due ? causal_.next_dot() : Dot();
-  const bool needs_write = key.rules().collect(may.stable, dot, sweep);
+  const bool needs_write = key.rules().collect(received(key, may), may.stable, dot, sweep);
   if (needs_write && dot) editor_.publish(edit, {}, true);
   const bool is_complete = !sweep.next;
   if (is_complete) {
@@ -115,6 +115,13 @@ void KeySweeper::schedule_next(StoredKey& key, const Permissions& may, bool need
   KeyNotes& notes = key.notes();
   const KeyHead& head = key.head();
   notes.awaits_first_member = needs_write;
+  const VersionVector commands = received(key, may);
+  VersionVector restored = head.seen();
+  restored.remove(commands);
+  notes.awaits_original = !restored.empty() && !key_mutants::restored_slot_forgotten;
+  for (const auto& [actor, last] : restored.entries()) {
+    keys_.schedule().visit_after(key.name(), {actor, last});
+  }
   const bool is_unverified = head.visible() != head.retained();
   if (needs_write || is_unverified ||
       (notes.has_hidden_values && !may.stable.covers(head.seen()))) {
@@ -125,11 +132,21 @@ void KeySweeper::schedule_next(StoredKey& key, const Permissions& may, bool need
   }
   // The last writes to a busy key are never stable, so it waits for those of its snapshot.
   const std::optional<KeyUpkeep::Snapshot>& snapshot = key.upkeep().snapshot;
-  VersionVector awaited = snapshot ? snapshot->seen : head.seen();
+  VersionVector awaited = snapshot ? snapshot->seen : commands;
   awaited.remove(may.stable);
   if (awaited.empty() || std::exchange(notes.awaits_write, true)) return;
   const auto& [actor, last] = awaited.entries().front();
   keys_.schedule().visit_after(key.name(), {actor, last});
+}
+
+VersionVector KeySweeper::received(const StoredKey& key, const Permissions& may) const {
+  VersionVector writes = key.head().seen();
+  const VersionVector& merged = causal_.context(bucket_of_hash(key.name_hash())).vector();
+  if (merged.covers(writes) || key_mutants::restored_slot_awaited) return writes;
+  VersionVector all = merged;
+  all.join(may.synced);
+  writes.meet(all);
+  return writes;
 }
 
 }  // namespace capstan::ap

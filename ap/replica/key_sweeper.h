@@ -26,6 +26,7 @@ class KeySweeper {
 
   struct Permissions {
     VersionVector stable;  // empty while garbage must stay
+    VersionVector synced;  // a key can have these writes before its bucket's vector covers them
     bool may_free = true;  // false while a staged sync relies on the values
     bool may_write = true;
     bool is_first = true;  // the other members leave the writes to the first one for a while
@@ -59,6 +60,8 @@ class KeySweeper {
   // Returns false if the visit needs another call.
   bool visit(const KeySchedule::Visit& visit, const Permissions& may, std::size_t cells);
   void schedule_next(StoredKey& key, const Permissions& may, bool needs_write);
+  // See ReplicatedKey::collect().
+  VersionVector received(const StoredKey& key, const Permissions& may) const;
 
   const CausalState& causal_;
   KeyStore& keys_;

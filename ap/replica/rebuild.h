@@ -26,7 +26,7 @@
 // An old copy of a data directory can deliver the original increments at any time. A restored slot
 // therefore keeps its actor, and merges with the original. No version vector covers its dot until
 // the original arrives. A reset of the slot stays uncollected for as long, and removes the
-// original.
+// original. The other garbage of its key does not wait.
 #pragma once
 
 #include <cstdint>

@@ -98,7 +98,8 @@ bool Replica::collect_keys(bool may_write, bool is_first) {
   const bool must_stay = server_.serves_full_sync() || lacks_member_list(peers_, options_.member) ||
                          withholds_writes() || !excluded_.empty();
   return sweeper_.collect({must_stay ? VersionVector() : stability_.collectable(),
-                           !has_staged_sync(), may_write && !is_publishing(), is_first});
+                           stage_.promised(), !has_staged_sync(), may_write && !is_publishing(),
+                           is_first});
 }
 
 // ---- Durability ---------------------------------------------------------------------------------

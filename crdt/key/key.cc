@@ -434,10 +434,14 @@ void ReplicatedKey::free_values(Sweep& sweep) {
 
 // A replica drops only the writes that a stable delete covers. All replicas therefore agree that a
 // renewal from an old copy of a data directory cannot restore them.
-bool ReplicatedKey::collect(const VersionVector& stable, const Dot& dot, Sweep& sweep) {
+bool ReplicatedKey::collect(const VersionVector& received, const VersionVector& stable,
+                            const Dot& dot, Sweep& sweep) {
   std::optional<KeyUpkeep::Snapshot>& snapshot = upkeep_.snapshot;
-  if (!snapshot || stable.covers(head_.seen())) {
-    snapshot = {head_.seen(), head_.cleared(), head_.hidden_prefix()};
+  VersionVector commands = head_.seen();
+  commands.meet(received);
+  if (!snapshot || stable.covers(commands)) {
+    snapshot = {commands, head_.cleared(), head_.hidden_prefix()};
+    snapshot->cleared.meet(commands);
   }
   const bool is_stable = stable.covers(snapshot->seen) || key_mutants::unstable_state_collected;
   const VersionVector deleted = is_stable ? snapshot->cleared : VersionVector();

@@ -220,7 +220,12 @@ class ReplicatedKey {
   // Removes stable garbage. A write is stable if every member has it and nothing concurrent can
   // still arrive. A stable expiry first becomes a delete. Returns whether that needs a write,
   // which takes `dot`. With a null dot, the write is left to another replica.
-  bool collect(const VersionVector& stable, const Dot& dot, Sweep& sweep);
+  //
+  // `received` covers every command that the key has merged. A write beyond it has been restored
+  // without its command (KeyHead::include()), and may never become stable. Its slot and its actor
+  // stay until then, and the other garbage does not wait for it.
+  bool collect(const VersionVector& received, const VersionVector& stable, const Dot& dot,
+               Sweep& sweep);
 
  private:
   friend class KeyCommand;

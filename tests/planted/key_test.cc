@@ -14,6 +14,7 @@
 #include "tests/ap/engine/key_recovery_scenarios.h"
 #include "tests/ap/engine/key_scenarios.h"
 #include "tests/ap/engine/late_write_scenarios.h"
+#include "tests/ap/engine/recovery_scenarios.h"
 #include "tests/ap/key/paged_replicas.h"
 #include "tests/ap/legacy/conversion_scenarios.h"
 #include "tests/crdt/key/scenarios.h"
@@ -106,6 +107,12 @@ TEST_CASE("mutants: every broken rule of an engine that stores keys is caught") 
       {&salvaged_expiry_beats_renewal, ap::test::salvaged_counter_meets_renewal},
       {&salvaged_deadline_ends_all, ap::test::salvaged_ttl_meets_later_field},
       {&salvaged_delete_lacks_total, ap::test::salvaged_delete_splits_counter},
+      {&restored_slot_awaited, ap::test::garbage_follows_restored_increment},
+      {&restored_slot_forgotten, ap::test::restart_precedes_old_copies},
+      {&restored_member_renamed, ap::test::old_copy_follows_delete},
+      {&salvaged_ttl_repeated, ap::test::register_is_restored_again},
+      {&undone_removal_unlisted, ap::test::salvaged_delete_precedes_salvaged_increment},
+      {&deleted_increment_merged, ap::test::delete_cuts_growing_counter},
       {&outline_keeps_root, ap::test::repeated_report_finds_nothing},
       {&extended_key_detached, ap::test::keep_alive_follows_extended_key},
       {&hidden_register_hides_key, ap::test::import_follows_collected_delete},

@@ -271,6 +271,15 @@ TEST_CASE_FIXTURE(KeyLayout, "ap keys: a salvage keeps a PERSIST, and the writes
   CHECK(salvaged_ttl_meets_later_field() == "");
   CHECK(salvaged_counter_meets_renewal() == "");
   CHECK(salvaged_delete_splits_counter() == "");
+  CHECK(salvaged_delete_precedes_salvaged_increment() == "");
+}
+
+TEST_CASE_FIXTURE(KeyLayout, "ap keys: the ledger lists the increments that a delete has seen") {
+  CHECK(delete_cuts_growing_counter() == "");
+}
+
+TEST_CASE_FIXTURE(KeyLayout, "ap keys: a restored increment delays no other garbage") {
+  CHECK(garbage_follows_restored_increment() == "");
 }
 
 TEST_CASE_FIXTURE(KeyLayout, "ap keys: a removed member collects no garbage") {

@@ -4,10 +4,14 @@
 #include <cstddef>
 #include <initializer_list>
 #include <string>
+#include <variant>
+#include <vector>
 
 #include "ap/gossip/members.h"
+#include "ap/key/stored_key.h"
 #include "ap/replica/key_ledger.h"
 #include "core/storage/memory_base.h"
+#include "core/storage/read_only_base.h"
 #include "tests/ap/engine/redis_text.h"
 #include "tests/ap/engine/renewal_scenarios.h"
 
@@ -99,6 +103,99 @@ inline std::string salvaged_delete_splits_counter() {
     corrupt(world, 2);
     world.start(2);
     if (std::string wrong = expect_everywhere(world, read, expected); !wrong.empty()) return wrong;
+  }
+  return "";
+}
+
+// Two corrupted members have an increment, and the one that restores first has deleted it.
+inline std::string salvaged_delete_precedes_salvaged_increment() {
+  for (const std::string add : {"incrby k 5", "hincrby k n 5", "zincrby k 5 m"}) {
+    EngineWorld world(3);
+    world.cut({{0, 1}, {2}});
+    redis(world, 1, add);
+    world.run(2 * kSecondTicks);
+    corrupt(world, 1);
+    REQUIRE(redis(world, 0, "del k") == "1");
+    world.run(2 * kSecondTicks);
+    corrupt(world, 0);
+    world.heal();
+    for (const std::size_t node : {0U, 1U}) world.start(node);
+    world.run(5 * kSecondTicks);
+    const auto log = std::get<ConflictsResult>(world.get(0, ConflictsRequest{}).body);
+    if (redis(world, 2, "exists k") == "1" && log.conflicts.empty())
+      return add + " returns unlisted";
+  }
+  return "";
+}
+
+// A delete has seen the first two of a node's three increments.
+inline std::string delete_cuts_growing_counter() {
+  EngineWorld world(2);
+  const auto increment = [&] {
+    const DataRequest add{{"hincrby", "k", "n", "1"}};
+    return world.get(0, TxnRequest{{}, {{add}}, {}, true}).write_id;
+  };
+  const WriteId first = increment();
+  increment();
+  world.run(kSecondTicks);
+  world.cut({{0}, {1}});
+  const WriteId last = increment();
+  redis(world, 1, "del k");
+  world.heal();
+  world.run(2 * kSecondTicks);
+  const FatesRequest all{{{first.actor, {first.sequence.value - 1}, last.sequence}}};
+  const std::vector<FatesResult::Run> expected{{WriteFate::kSuperseded, 2},
+                                               {WriteFate::kMerged, 1}};
+  return std::get<FatesResult>(world.get(0, all).body).runs == expected ? "" : "wrong statuses";
+}
+
+// The visible cells and the garbage of all keys.
+inline std::size_t stored_cells(EngineWorld& world, std::size_t node) {
+  const auto rows = world.engine(node).snapshot();
+  REQUIRE(rows);
+  const ViewedBase base(**rows);
+  std::size_t count = 0;
+  each_stored_key(Table(base), {}, {}, [&](const StoredKey& key) {
+    const auto all = [](const CellSummary& /*summary*/) { return true; };
+    key.cells().scan({}, all, [&](ByteView, const KeyCell&) { return ++count > 0; });
+    return true;
+  });
+  return count;
+}
+
+// No version vector covers a restored increment. Its key then gets each kind of garbage twice, and
+// only the cell of the increment may stay. That cell goes once an old copy delivers the original.
+inline std::string garbage_follows_restored_increment() {
+  for (const std::string garbage :
+       {"hset k a v b v; hdel k a b n", "hset k a v; hincrby k b 1; del k",
+        "hset k a v; pexpire k 100", "del k; rw.add k a; rw.add k b; rw.rem k a; del k"}) {
+    EngineWorld world(3);
+    world.cut({{0}, {1, 2}});
+    redis(world, 0, "hincrby k n 1");
+    world.run(2 * kSecondTicks);
+    const EngineWorld::Backup copy = world.back_up(0);
+    corrupt(world, 0);
+    world.heal();
+    world.start(0);
+    world.run(5 * kSecondTicks);
+    REQUIRE(redis(world, 1, "hget k n") == "1");
+    for (const std::size_t writer : {1U, 2U}) {
+      redis(world, writer, garbage);
+      world.run(15 * kSecondTicks);
+    }
+    const auto leftovers = [&](std::size_t expected) -> std::string {
+      for (const std::size_t node : {0U, 1U, 2U}) {
+        const std::size_t cells = stored_cells(world, node);
+        if (cells != expected) return garbage + " leaves " + std::to_string(cells) + " cells";
+      }
+      return expect_everywhere(world, "exists k", "0");
+    };
+    if (std::string wrong = leftovers(1); !wrong.empty()) return wrong;
+    world.crash(0);
+    world.restore(0, copy);
+    world.start(0);
+    world.run(15 * kSecondTicks);
+    if (std::string wrong = leftovers(0); !wrong.empty()) return "with the original, " + wrong;
   }
   return "";
 }

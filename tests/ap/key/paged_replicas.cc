@@ -86,10 +86,13 @@ void PagedReplicas::collect(std::size_t at, std::size_t cells_per_step) {
   one.trimmed.join(stable);
   const Dot dot = next_dot(at);
   ReplicatedKey::Sweep at_once, in_steps{cells_per_step};
-  if (one.memory.open().collect(stable, dot, at_once)) one.vector.raise(dot.actor, dot.sequence);
+  const VersionVector received = one.vector;
+  if (one.memory.open().collect(received, stable, dot, at_once)) {
+    one.vector.raise(dot.actor, dot.sequence);
+  }
   do {
     StoredKey stored = open(at);
-    stored.rules().collect(stable, dot, in_steps);
+    stored.rules().collect(received, stable, dot, in_steps);
     stored.save();
   } while (in_steps.next);
   compare(at, open(at));

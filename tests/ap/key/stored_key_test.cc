@@ -128,7 +128,7 @@ TEST_CASE("stored key: a delete of a large key is small, and spares a concurrent
   // Each step of the collection is short.
   ReplicatedKey::Sweep sweep{500};
   do {
-    a.step([&](StoredKey& key) { key.rules().collect(a.vector, a.take_dot(), sweep); });
+    a.step([&](StoredKey& key) { key.rules().collect(a.vector, a.vector, a.take_dot(), sweep); });
     REQUIRE(a.work_done < kFewPagesWork);
   } while (sweep.next);
   CHECK(a.stored_bytes() < 100);
@@ -179,7 +179,7 @@ TEST_CASE("stored key: the tombstones of a queue do not slow its head down") {
   CHECK(a.work_done < kFewPagesWork);
   // No tombstone is stable while a member is away.
   ReplicatedKey::Sweep sweep;
-  a.step([&](StoredKey& key) { CHECK(!key.rules().collect({}, a.take_dot(), sweep)); });
+  a.step([&](StoredKey& key) { CHECK(!key.rules().collect(a.vector, {}, a.take_dot(), sweep)); });
   CHECK(a.work_done < kFewPagesWork);
 }
 

@@ -289,7 +289,7 @@ TEST_CASE("refill: what a removed member had told the damaged copy alone comes b
   const std::vector<Conflict> all = conflicts(world, 0);
   REQUIRE(all.size() == 1);
   CHECK(all[0].loser_value == "5");
-  CHECK(all[0].winner_value == "10");
+  CHECK(all[0].winner_value == (world.stores_keys ? "14" : "10"));  // with our 4, or before it
 }
 
 TEST_CASE("refill: who is told to leave first writes anew what only its damaged copy had") {
@@ -339,7 +339,8 @@ TEST_CASE("refill: what was deleted, and the delete forgotten, does not come bac
   for (std::size_t node = 0; node < 3; ++node) CHECK(!world.read(node, "gone"));
 }
 
-TEST_CASE("scrub: a record that has vanished from the base, or come back, shows") {
+TEST_CASE("scrub: a record that has vanished from the base, or come back, shows" *
+          doctest::test_suite("rows")) {
   EngineWorld world(3);
   for (int i = 0; i < 100; ++i) world.put(0, "k" + std::to_string(i), "v");
   world.run(kCheckpointTicks);

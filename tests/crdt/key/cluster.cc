@@ -343,7 +343,7 @@ const char* Cluster::collect(std::size_t at) {
   }
   const std::string before = text_of(one.key.state, view(at));
   one.trimmed.join(stable);
-  if (one.key.open().collect(stable, next_dot(at), one.collection)) {
+  if (one.key.open().collect(one.vector, stable, next_dot(at), one.collection)) {
     ++counts_.collections;
     if (options_.has_old_copy) {
       const KeyHead& head = one.key.state.head;
