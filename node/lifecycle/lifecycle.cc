@@ -435,11 +435,13 @@ void Lifecycle::record_roster() {
       (standing_ == NodeStanding::kMember && std::ranges::all_of(members_.present, is_recorded));
 }
 
-// A listed member that may have data, and to which this empty AP node has no link.
+// A current member that may have data, and to which this empty AP node has no link.
 MemberId Lifecycle::awaited() const {
   if (!may_found_by_majority()) return {};
   for (const auto& [member, refusal] : rejections_.holders()) {
-    if (is_listed(member) && !has_link(member)) return member;
+    const bool is_removed =
+        std::ranges::count(members_.removed, member) > 0 && !mutants::removed_member_awaited;
+    if (is_listed(member) && !is_removed && !has_link(member)) return member;
   }
   return {};
 }

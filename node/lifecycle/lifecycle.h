@@ -27,8 +27,9 @@
 //   L4  A member has at most one link, and a live link is never replaced by another process.
 //   L5  The states removed and conflict are final, and neither changes any stored data.
 //   L6  A node that has heard of a listed member with data founds no cluster, until that member
-//       itself says that it is empty. The record keeps such members across a restart. A member that
-//       refuses the node without saying what it has counts too, but is not recorded.
+//       itself says that it is empty, or is removed. The record keeps such members across a
+//       restart. A member that refuses the node without saying what it has counts too, but is not
+//       recorded.
 //   L7  A stranger gets no link and no answer, and cannot stop a node that has data.
 #pragma once
 

@@ -42,6 +42,7 @@ CAPSTAN_NODE_MUTANT(brief_stall_unready);       // a reconnect makes a node unre
 CAPSTAN_NODE_MUTANT(refusing_member_ignored);    // empty nodes found beside a member with data
 CAPSTAN_NODE_MUTANT(awaited_member_not_shared);  // they do if only one of them has heard of it
 CAPSTAN_NODE_MUTANT(awaited_member_forgotten);   // or after a restart
+CAPSTAN_NODE_MUTANT(removed_member_awaited);     // they wait for it after its removal
 CAPSTAN_NODE_MUTANT(restored_member_disowned);   // a damaged record splits a restored CP cluster
 CAPSTAN_NODE_MUTANT(failed_handshake_ignored);   // or if the TLS handshake with it fails
 CAPSTAN_NODE_MUTANT(slow_handshake_ignored);     // or is still in progress

@@ -158,6 +158,22 @@ TEST_CASE("lifecycle mutants: a refusal by a member with data prevents a foundin
   check_caught(mutants::awaited_member_not_shared, pair_waits_for_refusing_member);
 }
 
+TEST_CASE("lifecycle mutants: the removal of a member with data ends the wait for it") {
+  check_caught(mutants::removed_member_awaited, [](LifecycleCluster& cluster) {
+    LifecycleNode &n2 = cluster.add_empty(2), &n3 = cluster.add_empty(3);
+    cluster.link(n2, n3);
+    n2.lifecycle.refused({1}, false, {.text = "no", .data = PeerData::kCluster}, cluster.now);
+    cluster.run(5 * kSecond);
+    REQUIRE(!n2.lifecycle.record().founding);
+    for (LifecycleNode* node : {&n2, &n3}) {
+      node->members = {.present = {{{2}, "n2"}, {{3}, "n3"}}, .removed = {{1}}, .grown = true};
+      node->lifecycle.set_members(node->members);
+    }
+    cluster.run(5 * kSecond);
+    return n2.ready() && n3.ready();
+  });
+}
+
 // Whether n2 and an empty n3 wait for n1, and found a cluster when n1 turns out to be empty.
 bool waits_for_n1(LifecycleCluster& cluster, LifecycleNode& n2) {
   LifecycleNode& n3 = cluster.add_empty(3);
