@@ -32,14 +32,13 @@ bool is_ttl_of_key(ByteView row) { return is_expiry(row) && !is_marker_row(row);
 std::size_t record_misrouted(Replica& replica, const std::string& name, const Cell& cell,
                              const VersionVector& taken_along, const VersionVector& orphans) {
   const auto is_known = [&](const Dot& dot, bool has_sum) {
-    // No vector covers a salvaged slot. It replicates with a later write of its node.
+    // No vector covers a salvaged slot. It replicates with the write that has restored it.
     const auto has_carried_it = [&](const CounterSlot& later) {
       return later.actor.node == dot.actor.node && dot.actor < later.actor &&
              taken_along.covers(later.dot()) && !mutants::salvaged_slot_misrouted;
     };
     const auto has_repaired_it = [&](const KeyHead::Writer& later) {
-      return later.actor.node == dot.actor.node && dot.actor < later.actor &&
-             later.repaired > later.converted && taken_along.covers({later.actor, later.repaired});
+      return later.repaired > later.converted && taken_along.covers({later.actor, later.repaired});
     };
     const auto is_carried = [&] {
       if (!replica.stores_keys()) return std::ranges::any_of(cell.counter.slots(), has_carried_it);

@@ -39,6 +39,7 @@ CAPSTAN_KEY_MUTANT(restored_slot_awaited);
 CAPSTAN_KEY_MUTANT(restored_slot_forgotten);
 CAPSTAN_KEY_MUTANT(restored_member_renamed);
 CAPSTAN_KEY_MUTANT(salvaged_ttl_repeated);
+CAPSTAN_KEY_MUTANT(removed_members_slot_logged);
 CAPSTAN_KEY_MUTANT(undone_removal_unlisted);
 CAPSTAN_KEY_MUTANT(deleted_increment_merged);
 CAPSTAN_KEY_MUTANT(outline_keeps_root);

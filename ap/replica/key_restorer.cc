@@ -227,7 +227,8 @@ void KeyRestorer::restore_slot(const std::string& element, const KeySlot& slot) 
   const Amount rest = slot.total_at(slot.last) - slot.total_at(counted);
   // The peers may have removed and collected their part of the slot, so its amount is unknown.
   const bool is_collected = !is_same && seen_.covers(Dot{slot.actor, slot.begun});
-  const bool is_exact = !is_collected && slot.actor.node == parts_.causal.node();
+  const bool is_exact = !is_collected && (slot.actor.node == parts_.causal.node() ||
+                                          !key_mutants::removed_members_slot_logged);
   const std::string row = row_at(key_, element);
   // A salvaged write has no causal context.
   const bool may_be_removed =
@@ -241,8 +242,9 @@ void KeyRestorer::restore_slot(const std::string& element, const KeySlot& slot) 
   if (verdict == Verdict::kSuperseded) return;
   // The markers of a remove-wins set wait until they and their additions are stable, so those take
   // a new dot. A collected marker still defeats a late original (ap/replica/unstamped_deletes.h).
-  const bool must_become_stable = is_element(key_) || data::added_element(row) ||
-                                  (key_mutants::restored_member_renamed && slot.totals.empty());
+  const bool must_become_stable =
+      slot.totals.empty() &&
+      (is_element(key_) || data::added_element(row) || key_mutants::restored_member_renamed);
   if (may_be_removed) {
     parts_.books.addition_lost(row, slot.dot(), {Hlc::at(parts_.causal.time().earliest), {}});
   } else if (verdict == Verdict::kConflict) {

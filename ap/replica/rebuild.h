@@ -17,11 +17,10 @@
 // to another keyspace is not restored either, because its new dot would make it look misrouted.
 //
 // No write may be applied twice, so restoring waits for a sync with every member. Several replicas
-// can be corrupted at once, so each restores only its own writes and those of removed members. The
-// increments of a removed member go to the conflict log, because two replicas may have salvaged
-// them. Registers are the exception: the timestamp makes them idempotent, so any replica restores
-// them. The replicas restore in the order of their node IDs, so that a register does not conflict
-// with itself.
+// can be corrupted at once, so each restores only its own writes and those of removed members.
+// Below cluster version 5, the increments of a removed member go to the conflict log. Any replica
+// restores a register, because its timestamp makes it idempotent. The replicas restore in the order
+// of their node IDs, so that a register does not conflict with itself.
 //
 // An old copy of a data directory can deliver the original increments at any time. A restored slot
 // therefore keeps its actor, and merges with the original. No version vector covers its dot until

@@ -112,6 +112,7 @@ TEST_CASE("mutants: every broken rule of an engine that stores keys is caught") 
       {&restored_member_renamed, ap::test::old_copy_follows_delete},
       {&salvaged_ttl_repeated, ap::test::register_is_restored_again},
       {&undone_removal_unlisted, ap::test::salvaged_delete_precedes_salvaged_increment},
+      {&removed_members_slot_logged, ap::test::removed_members_increments_are_salvaged},
       {&deleted_increment_merged, ap::test::delete_cuts_growing_counter},
       {&outline_keeps_root, ap::test::repeated_report_finds_nothing},
       {&extended_key_detached, ap::test::keep_alive_follows_extended_key},

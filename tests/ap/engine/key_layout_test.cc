@@ -272,6 +272,7 @@ TEST_CASE_FIXTURE(KeyLayout, "ap keys: a salvage keeps a PERSIST, and the writes
   CHECK(salvaged_counter_meets_renewal() == "");
   CHECK(salvaged_delete_splits_counter() == "");
   CHECK(salvaged_delete_precedes_salvaged_increment() == "");
+  CHECK(removed_members_increments_are_salvaged() == "");
 }
 
 TEST_CASE_FIXTURE(KeyLayout, "ap keys: the ledger lists the increments that a delete has seen") {

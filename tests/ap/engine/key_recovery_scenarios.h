@@ -128,6 +128,35 @@ inline std::string salvaged_delete_precedes_salvaged_increment() {
   return "";
 }
 
+// Only corrupted members have the last increments of a removed one. The first has one fewer.
+inline std::string removed_members_increments_are_salvaged() {
+  for (const bool both_have_them : {false, true}) {
+    EngineWorld world(4);
+    const std::string add = "incrby n 5; hincrby h f 5; zincrby z 0.5 m; sadd s m";
+    redis(world, 3, add);
+    world.run(kSecondTicks);
+    world.cut({{0, 1, 3}, {2}});
+    redis(world, 3, add);
+    world.run(kSecondTicks);
+    if (!both_have_them) world.cut({{0}, {1, 3}, {2}});
+    redis(world, 3, add);
+    world.run(2 * kSecondTicks);
+    world.crash(3);
+    for (const std::size_t node : {0U, 1U}) corrupt(world, node);
+    world.heal();
+    for (const std::size_t node : {0U, 1U}) world.start(node);
+    world.run(kSecondTicks);
+    world.get(2, MemberChangeRequest{.action = MemberChangeRequest::Action::kRemove,
+                                     .member = EngineWorld::id(3)});
+    world.run(5 * kSecondTicks);
+    for (const std::size_t node : {0U, 1U, 2U}) {
+      std::string read = redis(world, node, "get n; hget h f; zscore z m; scard s");
+      if (read != "15; 15; 1.5; 1") return read;
+    }
+  }
+  return "";
+}
+
 // A delete has seen the first two of a node's three increments.
 inline std::string delete_cuts_growing_counter() {
   EngineWorld world(2);

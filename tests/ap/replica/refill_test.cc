@@ -285,11 +285,12 @@ TEST_CASE("refill: what a removed member had told the damaged copy alone comes b
   world.get(1, MemberChangeRequest{.action = MemberChangeRequest::Action::kRemove,
                                    .member = EngineWorld::id(3)});
   world.run(300);
-  CHECK(world.read(1, "count") == "14");
+  CHECK(world.read(1, "count") == (world.stores_keys ? "19" : "14"));
   const std::vector<Conflict> all = conflicts(world, 0);
-  REQUIRE(all.size() == 1);
+  REQUIRE(all.size() == (world.stores_keys ? 0 : 1));
+  if (world.stores_keys) return;
   CHECK(all[0].loser_value == "5");
-  CHECK(all[0].winner_value == (world.stores_keys ? "14" : "10"));  // with our 4, or before it
+  CHECK(all[0].winner_value == "10");
 }
 
 TEST_CASE("refill: who is told to leave first writes anew what only its damaged copy had") {
