@@ -186,6 +186,7 @@ set(CAPSTAN_LAYERS capstan_core capstan_crdt capstan_datatypes capstan_engine ca
 capstan_executable(capstan ${CAPSTAN_LAYERS} capstan_app)
 target_link_libraries(capstan PRIVATE ${CAPSTAN_ALLOCATOR})
 
+include(cmake/Profile.cmake)
 include(cmake/Packaging.cmake)
 
 if(CAPSTAN_TESTS)

@@ -338,6 +338,8 @@ foreach(mode cp ap)
   capstan_suite(soak/production_${mode} LABELS production SECONDS 7200 REALTIME ${realtime_slots}
     COMMAND ${python} ${root}/tests/soak/production_test.py ${program} ${mode})
 endforeach()
+capstan_suite(bench/training LABELS integration SECONDS 120 REALTIME ${realtime_slots} EXIT_CODE
+  COMMAND ${python} ${root}/bench/train_profile.py ${program} --generator ${program} --smoke)
 capstan_suite(bench/instructions LABELS integration long SECONDS 240 REALTIME ${realtime_slots}
   COMMAND ${python} ${root}/bench/instructions.py ${program} --check)
 

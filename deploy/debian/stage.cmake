@@ -12,6 +12,12 @@ function(capstan_stage source destination)
     NO_SOURCE_PERMISSIONS)
 endfunction()
 
+# `./run package` names the optimised program of cmake/Profile.cmake.
+if(DEFINED CAPSTAN_PROGRAM)
+  execute_process(COMMAND strip -o "${root}/usr/bin/capstan" "${CAPSTAN_PROGRAM}"
+    COMMAND_ERROR_IS_FATAL ANY)
+endif()
+
 string(TIMESTAMP build_date "%a, %d %b %Y %H:%M:%S +0000" UTC)
 capstan_stage(../capstan.service "${root}/usr/lib/systemd/system/capstan.service" COPYONLY)
 # The name differs from capstan.toml, which every command of every user reads by default.

@@ -82,13 +82,22 @@ class Installation(unittest.TestCase):
         self.check_prefix(Path(f"{self.scratch}/stage{prefix}"))
         self.assertFalse(prefix.exists())
 
-    def test_debian_package(self):
+    def pack(self, *options):
         for tool in ("dpkg-deb", "dpkg-shlibdeps", "file"):
             if not shutil.which(tool):
                 self.skipTest(f"{tool} is not installed")
         self.output("cpack", "-G", "DEB", "--config", self.build / "CPackConfig.cmake",
-                    "-B", self.scratch, umask=0o077)
+                    "-B", self.scratch, *options, umask=0o077)
         package, = self.scratch.glob("capstan_*.deb")
+        return package
+
+    def test_debian_package_with_another_program(self):
+        package = self.pack("-D", f"CAPSTAN_PROGRAM={shutil.which('echo')}")
+        self.output("dpkg-deb", "--extract", package, "root")
+        self.assertEqual(self.output(self.scratch / "root/usr/bin/capstan", "version"), "version\n")
+
+    def test_debian_package(self):
+        package = self.pack()
         root, control = self.scratch / "root", self.scratch / "control"
         self.output("dpkg-deb", "--extract", package, root)
         self.output("dpkg-deb", "--control", package, control)
