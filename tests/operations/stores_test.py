@@ -143,9 +143,8 @@ def a_restore_finishes_the_salvage_of_its_source(cluster, placement, replica):
             ("GET", key + "own"), ("EXPIRETIME", key + "own"), ("SMEMBERS", key + "set"),
         ]), ["v", 4_000_000_000, ["a"]])
         # The node that counted is no member of the new cluster.
-        assert_equal(node.redis("GET", key + "own-count"), None)
-        wait_until(lambda: f"{key}own-count  10  lost" in node.cli("conflicts").stdout,
-                   "the increment in the conflict log")
+        eventually_equal(lambda: node.redis("MGET", key + "own-count", key + "count"), ["10", "1"])
+        assert "own-count" not in node.cli("conflicts").stdout
         if replica == "filled":
             assert_equal(node.redis("MGET", key + "count", key + "k"), ["1", VALUE])
 
