@@ -1,6 +1,8 @@
 // Directed histories of keys on corrupted or removed members. Each returns its first wrong result.
 #pragma once
 
+#include <doctest/doctest.h>
+
 #include <cstddef>
 #include <initializer_list>
 #include <string>
@@ -12,6 +14,7 @@
 #include "ap/replica/key_ledger.h"
 #include "core/storage/memory_base.h"
 #include "core/storage/read_only_base.h"
+#include "core/storage/table_snapshot.h"
 #include "tests/ap/engine/redis_text.h"
 #include "tests/ap/engine/renewal_scenarios.h"
 
