@@ -28,6 +28,7 @@ import command_rates
 import comparisons
 import copy_rate
 import heal_rate
+import package_gain
 import queue_failover
 import range_costs
 import script_rate
@@ -93,6 +94,8 @@ def sections(program: str, smoke: bool, seconds: int = STEADY_SECONDS) -> dict[s
                           else bullmq_rate.measure(program), bullmq_rate.render, [REDIS, "node"]),
         "copy": Section(lambda: copy_rate.measure(program, 1, 50_000) if smoke
                         else copy_rate.measure(program), copy_rate.render, [REDIS, "redis-cli"]),
+        "package": Section(lambda: package_gain.measure(program, smoke), package_gain.render,
+                           ["redis-benchmark"]),
         "build": Section(build_times.measure, build_times.render, ["git"]),
     }
 
