@@ -44,7 +44,8 @@ CAPSTAN_KEY_MUTANT(undone_removal_unlisted);
 CAPSTAN_KEY_MUTANT(deleted_increment_merged);
 CAPSTAN_KEY_MUTANT(outline_keeps_root);
 // Parts of a large key (ap/replica/partial_merges.h)
-CAPSTAN_KEY_MUTANT(last_part_precedes_checkpoint);
+CAPSTAN_KEY_MUTANT(replay_omits_parts);
+CAPSTAN_KEY_MUTANT(replayed_part_lacks_clock);
 CAPSTAN_KEY_MUTANT(partial_merge_forgotten);
 CAPSTAN_KEY_MUTANT(stale_part_forgotten);
 CAPSTAN_KEY_MUTANT(clock_corrected_between_parts);

@@ -225,9 +225,9 @@ void CellStore::notify(const std::string& key, const Cell* was, const Cell* is, 
   key_events_.changed(table_, key, was != nullptr, how);
 }
 
-std::shared_ptr<KeyListing> CellStore::list_keys(KeyListing::Role role, std::size_t keys_per_step) {
+std::shared_ptr<KeyListing> CellStore::list_keys(KeyListing::Role role) {
   std::erase_if(listings_, [](const auto& listing) { return listing.expired(); });
-  auto listing = std::make_shared<KeyListing>(table_, role, keys_per_step);
+  auto listing = std::make_shared<KeyListing>(table_, role);
   listings_.push_back(listing);
   return listing;
 }

@@ -70,7 +70,7 @@ class CellStore {
   void end_trial();
 
   // The store updates the listing for as long as the caller keeps it.
-  std::shared_ptr<KeyListing> list_keys(KeyListing::Role role, std::size_t keys_per_step);
+  std::shared_ptr<KeyListing> list_keys(KeyListing::Role role);
   // `is_needed` selects the cells that the snapshot must keep when they change.
   std::shared_ptr<CellSnapshot> snapshot(CellSnapshot::Filter is_needed,
                                          CellSnapshot::KeyFilter is_key_needed = {}) {

@@ -9,9 +9,9 @@
 
 namespace capstan::ap {
 
-bool KeyListing::advance() {
+bool KeyListing::advance(std::size_t keys_per_step) {
   if (std::exchange(complete_, true)) return true;
-  std::size_t left = keys_per_step_;
+  std::size_t left = keys_per_step;
   const auto take = [&](ByteView key) {
     if (left-- == 0) {
       resume_at_ = key;
@@ -52,11 +52,11 @@ void KeyListing::select(std::vector<Bucket> buckets) {
 
 // A cell may change after it was hashed. The change is then either sent as a missing write, or it
 // came from the requester.
-bool KeyListing::encode(SymbolRange& out) {
+bool KeyListing::encode(SymbolRange& out, std::size_t keys_per_step) {
   // Encoding an item takes a fraction of the time of reading and hashing its cell.
   constexpr std::size_t kItemsPerKey = 8;
   CAPSTAN_ASSERT(complete_);
-  std::size_t left = keys_per_step_;
+  std::size_t left = keys_per_step;
   for (; next_bucket_ < selected_.size(); ++next_bucket_, next_key_ = 0) {
     const std::vector<std::string>& keys = keys_[selected_[next_bucket_]];
     for (; next_key_ < keys.size(); ++next_key_) {

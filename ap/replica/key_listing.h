@@ -31,11 +31,10 @@ class KeyListing {
   // current, because the requester drops each key that a whole bucket omits.
   enum class Role : std::uint8_t { kRequester, kServer };
 
-  KeyListing(const Table& table, Role role, std::size_t keys_per_step)
-      : table_(table), role_(role), keys_per_step_(keys_per_step) {}
+  KeyListing(const Table& table, Role role) : table_(table), role_(role) {}
 
   // Reads one more step unless the listing is complete. Returns complete().
-  bool advance();
+  bool advance(std::size_t keys_per_step);
   bool complete() const { return complete_; }
   const std::vector<std::string>& keys(Bucket bucket) const { return keys_[bucket]; }
   // `is_key`: it is in ap/replica/key_store.h, and not a row.
@@ -46,7 +45,7 @@ class KeyListing {
   void select(std::vector<Bucket> buckets);
   const std::vector<Bucket>& selected() const { return selected_; }
   // Does one step of the work. Returns true when `out` is complete.
-  bool encode(SymbolRange& out);
+  bool encode(SymbolRange& out, std::size_t keys_per_step);
 
   // The hashes of the keys that may differ between the two replicas.
   void add_differing(std::uint64_t hash) { differing_.insert(hash); }
@@ -56,7 +55,6 @@ class KeyListing {
  private:
   const Table& table_;
   Role role_;
-  std::size_t keys_per_step_;
   std::array<std::vector<std::string>, kBuckets> keys_;
   std::string resume_at_;
   bool reads_keys_ = false;  // after the rows

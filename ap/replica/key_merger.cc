@@ -116,17 +116,32 @@ void KeyMerger::merge(const Delta& delta, const Update& update) {
 void KeyMerger::merge(const CellState& item, const SyncSlice& slice, const VersionVector& sender,
                       const DeletedKeys* deleted) {
   causal_.clock().observe(item.stamp);
-  merge_item(item.key, *item.state, slice, sender, deleted);
+  merge_item(item.key, *item.state, slice, sender, deleted, keys_.clock());
+}
+
+// A checkpoint that has begun another merge of the key is ahead of the record.
+void KeyMerger::replay_part(const SyncSlice& part, const MergeClocks& clocks) {
+  const CellState& item = part.cells.front();
+  const auto logged = clocks.find(merge_id(item.key, *item.state, part));
+  const PartialMerges& partial = keys_.partial_merges();
+  if (logged == clocks.end() ||
+      (partial.has(item.key) && partial.find(item.key, *item.state, part) == nullptr)) {
+    return;
+  }
+  merge_item(item.key, *item.state, part, part.vector, nullptr,
+             key_mutants::replayed_part_lacks_clock ? KeyClock() : logged->second);
 }
 
 void KeyMerger::merge_absent(const std::string& key, const SyncSlice& slice,
                              const VersionVector& sender, const DeletedKeys* deleted) {
-  if (!keys_.read(key)->is_empty()) merge_item(key, KeyState(), slice, sender, deleted);
+  if (keys_.read(key)->is_empty()) return;
+  merge_item(key, KeyState(), slice, sender, deleted, keys_.clock());
 }
 
 // Only a full sync can show that the sender has collected writes which are still here.
 void KeyMerger::merge_item(const std::string& key, const KeyState& state, const SyncSlice& slice,
-                           const VersionVector& sender, const DeletedKeys* deleted) {
+                           const VersionVector& sender, const DeletedKeys* deleted,
+                           KeyClock clock) {
   const Bucket bucket = bucket_of(key);
   const VersionVector we_saw = causal_.context(bucket).vector();
   PartialMerges& partial = keys_.partial_merges();
@@ -135,7 +150,7 @@ void KeyMerger::merge_item(const std::string& key, const KeyState& state, const 
     return;
   }
   const KeyHead* before = begun != nullptr ? &begun->before : nullptr;
-  const KeyClock clock = begun != nullptr ? begun->clock : keys_.clock();
+  if (begun != nullptr) clock = begun->clock;
   const VersionVector they_saw = BucketContext{sender, find_ahead(slice.ahead, bucket)}.vector();
   KeyEdit edit(keys_, key, {KeyEdit::Source::kSlice, false, &they_saw, state.continues(), before});
   const ReplicatedKey::Arrival arrival{state, they_saw, we_saw, before};
@@ -161,7 +176,10 @@ void KeyMerger::join(KeyEdit& edit, const ReplicatedKey::Arrival& arrival, KeyCl
   }
   if (arrival.before == nullptr) keys_.note_merge(key, arrival);
   ReplicatedKey::Receipt receipt;
-  if (journal_.replaying()) {
+  if (journal_.replaying() && arrival.state.continues()) {
+    // The clock keeps the totals that the logged expiry needs. This part takes no dot.
+    receipt = key.rules().merge(arrival, {Actor(), {1}}, clock);
+  } else if (journal_.replaying()) {
     receipt.losses = key.rules().join(arrival);
   } else {
     const Dot dot{causal_.actor(), {causal_.head().value + expired_.size() + 1}};

@@ -50,6 +50,8 @@ class KeyMerger {
   // and needs no finish(); see ap/replica/partial_merges.h.
   void merge(const CellState& item, const SyncSlice& slice, const VersionVector& sender,
              const DeletedKeys* deleted);
+  // For WAL replay: merges a staged part if `clocks` has its merge.
+  void replay_part(const SyncSlice& part, const MergeClocks& clocks);
   // The sender of a full sync lacks the key.
   void merge_absent(const std::string& key, const SyncSlice& slice, const VersionVector& sender,
                     const DeletedKeys* deleted);
@@ -67,7 +69,7 @@ class KeyMerger {
   void write_followers();
   void report_revived();
   void merge_item(const std::string& key, const KeyState& state, const SyncSlice& slice,
-                  const VersionVector& sender, const DeletedKeys* deleted);
+                  const VersionVector& sender, const DeletedKeys* deleted, KeyClock clock);
   void join(KeyEdit& edit, const ReplicatedKey::Arrival& arrival, KeyClock clock);
   void log_losses(const StoredKey& key, const KeyState& state,
                   const ReplicatedKey::Receipt& receipt);

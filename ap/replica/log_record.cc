@@ -9,7 +9,9 @@
 //                                     vector trimmed, horizon, list(b key,
 //                                     dot) of writes that the sender deleted and collected.
 //                                     The sequence 2^56 names a late addition to a remove-wins
-//                                     set, which older releases ignore. The body is a chunk.
+//                                     set, which older releases ignore. Each key whose last
+//                                     part is in the chunk then has the first three fields of its
+//                                     "ap.t" row (only with keys). The body is a chunk.
 //   4 clean shutdown (valid only as the last record)
 //                                     actor, v last sequence, v incarnation
 //   5 state change                    actor, v 1 (provisional writes begin), 3 (rebuild ends),
@@ -69,6 +71,11 @@ std::string head_of_slice(const SliceContext& context) {
   put_vector(inner, context.trimmed);
   put_u64(inner, context.forgotten.value);
   put_drops(inner, context.drops);
+  for (const auto& [id, clock] : context.merges) {
+    put_u64(inner, id);
+    put_varint(inner, zigzag(clock.now));
+    put_varint(inner, zigzag(clock.earliest));
+  }
   return framed(RecordKind::kSlice, inner);
 }
 
@@ -126,6 +133,10 @@ Result<LogRecord> read_record(const RecoveredRecord& record) {
       for (std::uint64_t i = 0; i < count && inner.ok(); ++i) {
         std::string key(inner.bytes());
         out.slice.drops.emplace_back(std::move(key), read_dot(inner));
+      }
+      while (inner.ok() && !inner.done()) {
+        KeyClock& clock = out.slice.merges[inner.u64()];
+        clock = {unzigzag(inner.varint()), unzigzag(inner.varint())};
       }
       break;
     }

@@ -2,6 +2,7 @@
 // record is, then for a delta or slice its packed bytes, the same that went over the wire.
 #pragma once
 
+#include <map>
 #include <optional>
 #include <string>
 #include <vector>
@@ -10,6 +11,7 @@
 #include "core/storage/disk.h"
 #include "core/util/hlc.h"
 #include "core/util/result.h"
+#include "crdt/key/head.h"
 #include "crdt/version_vector.h"
 
 namespace capstan::ap {
@@ -43,6 +45,9 @@ inline constexpr std::uint64_t kBatchContinues = 9;
 // In a kStoresKeys record, in place of 0.
 inline constexpr std::uint64_t kConversionEnds = 1;
 
+// The clocks of merges in parts, by their IDs (ap/replica/partial_merges.h).
+using MergeClocks = std::map<std::uint64_t, KeyClock>;
+
 // What a slice meant to the replica that received it.
 struct SliceContext {
   VersionVector vector;      // the sender's at this slice
@@ -50,6 +55,7 @@ struct SliceContext {
   VersionVector trimmed;
   Stamp forgotten;
   KeyDots drops = {};  // sorted: writes that the sender has collected, and stale ones
+  MergeClocks merges = {};  // those that the slice ends
 };
 
 struct LogRecord {

@@ -25,12 +25,12 @@ std::string stale_writes_row(ByteView key, std::uint64_t number) {
   return name;
 }
 
-// A client chooses the session of an import, so that alone is not unique.
-std::uint64_t merge_id(const KeyState& part, const SyncSlice& slice) {
-  return xxh3(pack_key({part.head, {}}), slice.session ^ slice.run);
-}
-
 }  // namespace
+
+// A client chooses the session of an import, so that alone is not unique.
+std::uint64_t merge_id(ByteView key, const KeyState& part, const SyncSlice& slice) {
+  return xxh3(pack_key({part.head, {}}), xxh3(key, slice.session ^ slice.run));
+}
 
 void PartialMerges::load() {
   if (key_mutants::partial_merge_forgotten) return;
@@ -61,12 +61,22 @@ std::vector<std::string> PartialMerges::keys() const {
 const PartialMerges::Merge* PartialMerges::find(ByteView key, const KeyState& part,
                                                 const SyncSlice& slice) const {
   const auto at = part.part ? merges_.find(key) : merges_.end();
-  return at != merges_.end() && at->second.id == merge_id(part, slice) ? &at->second : nullptr;
+  return at != merges_.end() && at->second.id == merge_id(key, part, slice) ? &at->second : nullptr;
+}
+
+MergeClocks PartialMerges::clocks_of(const SyncSlice& slice) const {
+  MergeClocks clocks;
+  if (!any()) return clocks;
+  for (const CellState& item : slice.cells) {
+    const Merge* merge = item.state ? find(item.key, *item.state, slice) : nullptr;
+    if (merge != nullptr) clocks.emplace(merge->id, merge->clock);
+  }
+  return clocks;
 }
 
 void PartialMerges::begin(const std::string& key, const KeyState& part, const SyncSlice& slice,
                           const KeyHead& before, KeyClock clock) {
-  const Merge& merge = merges_[key] = {merge_id(part, slice), clock, before};
+  const Merge& merge = merges_[key] = {merge_id(key, part, slice), clock, before};
   std::string value;
   put_u64(value, merge.id);
   put_varint(value, zigzag(clock.now));

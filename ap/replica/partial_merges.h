@@ -1,11 +1,12 @@
 // The large keys that a staged sync (ap/replica/sync_stage.h) has begun to merge in parts.
 //
-//     first part ──► further parts ──► checkpoint ──► last part, with the rest of its bucket
-//     └───────── only in the table ────────────┘      └────────── in the WAL ───────────┘
+//     first part ──► further parts ──► last part, with the rest of its bucket
+//     └───── staged in a checkpoint ─┘ └────────────── in the WAL ──────────┘
 //
 // The first part joins the head, and each part joins its cells. All parts use the head and the
 // clock from before the first one, so together they equal one merge (crdt/key/key.h). This class
-// keeps both in the table, and a restart continues with the parts that the checkpoint lacks.
+// keeps both in the table, and a restart continues with the parts that the checkpoint lacks. The
+// WAL record of the last part has the clock too, and its replay first merges those parts.
 //
 // Invariants: no version vector covers the new writes of a key that is listed here. No request
 // reads the key, no delta or local write changes it, and no garbage is collected.
@@ -17,10 +18,14 @@
 #include <string>
 #include <vector>
 
+#include "ap/replica/log_record.h"
 #include "ap/wire/message.h"
 #include "core/storage/table.h"
 
 namespace capstan::ap {
+
+// Identifies the state that a part belongs to.
+std::uint64_t merge_id(ByteView key, const KeyState& part, const SyncSlice& slice);
 
 class PartialMerges {
  public:
@@ -43,6 +48,8 @@ class PartialMerges {
   std::uint64_t progress() const { return any() ? parts_ : 0; }
   // Null unless an earlier part of this state is merged. WAL replay can bring an older state.
   const Merge* find(ByteView key, const KeyState& part, const SyncSlice& slice) const;
+  // Of the merges that have their last part in `slice`.
+  MergeClocks clocks_of(const SyncSlice& slice) const;
 
   void begin(const std::string& key, const KeyState& part, const SyncSlice& slice,
              const KeyHead& before, KeyClock clock);

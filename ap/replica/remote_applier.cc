@@ -95,6 +95,7 @@ void RemoteApplier::receive(const std::vector<SyncSlice>& parts, const SyncProgr
     if (ends_read && progress.listing) context.drops = find_collected(parts, progress);
     stale_.find_incoming(part, context.drops);
     std::ranges::sort(context.drops);
+    context.merges = keys_.partial_merges().clocks_of(part);
     heads.push_back(head_of_slice(context));
     apply(part, context, progress.listing ? progress.deleted.get() : nullptr);
   }

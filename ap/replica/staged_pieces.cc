@@ -5,13 +5,27 @@
 #include <optional>
 #include <utility>
 
-#include "ap/key/mutants.h"
 #include "ap/replica/saved_state.h"
 #include "ap/wire/packed.h"
 #include "core/util/check.h"
 #include "core/util/coding.h"
 
 namespace capstan::ap {
+namespace {
+
+std::string rows_of(Bucket bucket) {
+  std::string prefix(kStageName);
+  put_u8(prefix, bucket);
+  return prefix;
+}
+
+SyncSlice read_piece(const Table& table, ByteView row) {
+  const std::optional<std::string> bytes = table.get(Space::kMeta, row);
+  CAPSTAN_ASSERT(bytes);
+  return unpack_staged(*bytes);
+}
+
+}  // namespace
 
 SyncSlice unpack_staged(ByteView bytes) {
   Result<SyncSlice> slice = unpack_slice(shared_bytes(std::string(bytes)));
@@ -19,9 +33,20 @@ SyncSlice unpack_staged(ByteView bytes) {
   return *std::move(slice);
 }
 
+void each_staged_key_part(const Table& table, Bucket bucket,
+                          const std::function<void(const SyncSlice&)>& visit) {
+  const std::string prefix = rows_of(bucket);
+  std::vector<std::string> rows;
+  table.scan(Space::kMeta, prefix, kPartialMergePrefix, [&](ByteView name, ByteView) {
+    if (!name.starts_with(prefix)) return false;
+    if (name.size() > prefix.size() + sizeof(std::uint64_t)) rows.emplace_back(name);
+    return true;
+  });
+  for (const std::string& row : rows) visit(read_piece(table, row));
+}
+
 std::string StagedPieces::Piece::row() const {
-  std::string name(kStageName);
-  put_u8(name, bucket);
+  std::string name = rows_of(bucket);
   put_u64_be(name, number);
   if (is_key_part) name += 'p';
   return name;
@@ -44,16 +69,10 @@ void StagedPieces::load() {
   drop_open_parts();
 }
 
-SyncSlice StagedPieces::read(const Piece& piece) const {
-  const std::optional<std::string> bytes = table_.get(Space::kMeta, piece.row());
-  CAPSTAN_ASSERT(bytes);
-  return unpack_staged(*bytes);
-}
-
 void StagedPieces::each_read(const std::function<void(const SyncSlice&)>& visit) const {
   for (const std::vector<Piece>& queue : queues_) {
     for (const Piece& piece : queue) {
-      if (!piece.is_key_part) visit(read(piece));
+      if (!piece.is_key_part) visit(read_piece(table_, piece.row()));
     }
   }
 }
@@ -82,43 +101,20 @@ void StagedPieces::clear() {
   for (std::vector<Piece>& queue : queues_) {
     for (const Piece& piece : std::exchange(queue, {})) table_.erase(Space::kMeta, piece.row());
   }
-  assume_saved();
 }
 
 bool StagedPieces::empty() const {
   return std::ranges::all_of(queues_, [](const auto& queue) { return queue.empty(); });
 }
 
-bool StagedPieces::can_take(Bucket bucket) const {
-  if (empty(bucket)) return false;
-  const bool is_saved = !unsaved_[bucket] && !(saving_[bucket] && table_.freezing());
-  return is_key_part_next(bucket) || is_saved || key_mutants::last_part_precedes_checkpoint;
-}
-
 SyncSlice StagedPieces::take(Bucket bucket) {
-  CAPSTAN_ASSERT(can_take(bucket));
+  CAPSTAN_ASSERT(!empty(bucket));
   std::vector<Piece>& queue = queues_[bucket];
   const Piece piece = queue.front();
   queue.erase(queue.begin());
-  if (piece.is_key_part) unsaved_.set(bucket);
-  SyncSlice slice = read(piece);
+  SyncSlice slice = read_piece(table_, piece.row());
   table_.erase(Space::kMeta, piece.row());
   return slice;
 }
-
-bool StagedPieces::needs_checkpoint() const {
-  if (unsaved_.none()) return false;
-  return std::ranges::any_of(queues_, [this](const std::vector<Piece>& queue) {
-    return !queue.empty() && unsaved_[queue.front().bucket] && !can_take(queue.front().bucket);
-  });
-}
-
-bool StagedPieces::awaits_checkpoint() const {
-  return !empty() && std::ranges::none_of(queues_, [this](const std::vector<Piece>& queue) {
-    return !queue.empty() && can_take(queue.front().bucket);
-  });
-}
-
-void StagedPieces::checkpoint_begins() { saving_ = std::exchange(unsaved_, {}); }
 
 }  // namespace capstan::ap

@@ -1,14 +1,10 @@
 // The rows of a staged sync (ap/replica/sync_stage.h), as one queue for each bucket. A read of a
 // server adds the parts of its large keys first, and then its other pieces.
 //
-// The merge of a key part is not in the WAL (ap/replica/partial_merges.h). The pieces of its read
-// therefore wait until a checkpoint holds that merge.
-//
 // Invariant: a key part is open, and in no queue, until its read is complete. A restart drops it.
 #pragma once
 
 #include <array>
-#include <bitset>
 #include <cstdint>
 #include <functional>
 #include <string>
@@ -21,6 +17,9 @@ namespace capstan::ap {
 
 // For bytes whose checksum the backend has verified.
 SyncSlice unpack_staged(ByteView bytes);
+// Visits the key parts of a bucket in the order of their arrival. `visit` may change the table.
+void each_staged_key_part(const Table& table, Bucket bucket,
+                          const std::function<void(const SyncSlice&)>& visit);
 
 class StagedPieces {
  public:
@@ -42,19 +41,9 @@ class StagedPieces {
 
   bool empty() const;
   bool empty(Bucket bucket) const { return queues_[bucket].empty(); }
-  bool can_take(Bucket bucket) const;
   bool is_key_part_next(Bucket bucket) const { return queues_[bucket].front().is_key_part; }
   // The caller must merge the piece before the next checkpoint begins.
   SyncSlice take(Bucket bucket);
-
-  // Whether some bucket waits for a checkpoint that has not begun.
-  bool needs_checkpoint() const;
-  // Whether pieces remain, and none can be taken.
-  bool awaits_checkpoint() const;
-  // Call this directly before the table is frozen.
-  void checkpoint_begins();
-  // For a table that is never written to the disk.
-  void assume_saved() { unsaved_ = saving_ = {}; }
 
  private:
   struct Piece {
@@ -66,14 +55,11 @@ class StagedPieces {
   };
 
   Piece store(const SyncSlice& piece, bool is_key_part);
-  SyncSlice read(const Piece& piece) const;
 
   Table& table_;  // for Space::kMeta only
   std::array<std::vector<Piece>, kBuckets> queues_;
   std::vector<Piece> open_;
   std::uint64_t next_number_ = 0;
-  // The buckets with key parts that were taken after the latest checkpoint began, and before that.
-  std::bitset<kBuckets> unsaved_, saving_;
 };
 
 }  // namespace capstan::ap

@@ -226,15 +226,14 @@ void SyncClient::start(MemberId peer, bool full) {
   session_->id = rng_.next();
   session_->peer = peer;
   if (full) {
-    session_->progress.listing =
-        cells_.list_keys(KeyListing::Role::kRequester, options_.list_keys_max);
+    session_->progress.listing = cells_.list_keys(KeyListing::Role::kRequester);
   }
   send_request();
 }
 
 void SyncClient::send_request() {
   timer_.restart(time_at(ticks_));
-  if (session_->full() && !session_->progress.listing->advance()) return;
+  if (session_->full() && !session_->progress.listing->advance(options_.list_keys_max)) return;
   session_->requested = true;
   if (stage_.is_outdated()) stage_.discard();
   session_->staged =
@@ -347,7 +346,7 @@ void SyncClient::receive(MemberId from, const SketchWanted& wanted) {
 
 void SyncClient::send_sketch() {
   timer_.restart(time_at(ticks_));
-  if (!session_->progress.listing->encode(session_->sketch)) return;
+  if (!session_->progress.listing->encode(session_->sketch, options_.list_keys_max)) return;
   SymbolRange done = std::exchange(session_->sketch, {});
   journal_.send_sync(session_->peer, Sketch{session_->id, static_cast<std::uint32_t>(done.first),
                                             std::move(done.symbols)});

@@ -93,9 +93,9 @@ bool SyncServer::receive(MemberId from, const SyncRequest& request) {
     serve(from, session);
     return begins;
   }
-  if (!listing) listing = cells_.list_keys(KeyListing::Role::kServer, options_.list_keys_max);
+  if (!listing) listing = cells_.list_keys(KeyListing::Role::kServer);
   session.listing = std::move(listing);
-  if (session.listing->advance()) compare_or_serve(from, session);
+  if (session.listing->advance(options_.list_keys_max)) compare_or_serve(from, session);
   return false;
 }
 
@@ -132,7 +132,7 @@ void SyncServer::tick() {
     if (session.waits_for_publication) waiting.push_back(peer);
     if (!session.listing || session.listing->complete()) continue;
     session.timer.progressed(time_at(ticks_));
-    if (session.listing->advance()) {
+    if (session.listing->advance(options_.list_keys_max)) {
       listed.push_back(peer);
     } else {
       send_keep_alive(peer, session);
@@ -189,7 +189,8 @@ void SyncServer::request_symbols(MemberId to, Session& session) {
 }
 
 void SyncServer::compare(MemberId to, Session& session) {
-  if (!session.listing->encode(session.ours)) return send_keep_alive(to, session);
+  if (!session.listing->encode(session.ours, options_.list_keys_max))
+    return send_keep_alive(to, session);
   if (session.theirs.empty()) return;
   subtract(session.ours.symbols, session.theirs);
   std::ranges::move(session.ours.symbols, std::back_inserter(session.difference));

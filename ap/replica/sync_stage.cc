@@ -265,7 +265,6 @@ void SyncStage::add_bucket(SyncSlice piece) {
 // ---- Publishing ---------------------------------------------------------------------------------
 
 void SyncStage::checkpoint_begins() {
-  pieces_.checkpoint_begins();
   if (is_publishing()) phase_ = Phase::kPublishing;
   if (phase_ == Phase::kComplete) phase_ = Phase::kCheckpointing;
 }
@@ -286,14 +285,14 @@ bool SyncStage::is_current(const KeyBounds& bounds) {
 }
 
 bool SyncStage::can_merge(const BucketQueue& queue) const {
-  return std::ranges::any_of(queue.buckets, [&](Bucket one) { return pieces_.can_take(one); });
+  return std::ranges::any_of(queue.buckets, [&](Bucket one) { return !pieces_.empty(one); });
 }
 
 // In the background, the disk sets the pace. A request waits for the disk only if the memtable has
 // also used up a reserve, of which large reads get half.
 bool SyncStage::can_publish(bool paused) const {
   constexpr std::size_t kReserveBytes = std::size_t{16} << 20;
-  if (!is_publishing() || pieces_.awaits_checkpoint()) return false;
+  if (!is_publishing()) return false;
   const std::size_t reserve = can_merge(small_reads_) ? kReserveBytes
                               : has_waiter_           ? kReserveBytes / 2
                                                       : 0;
@@ -304,9 +303,9 @@ bool SyncStage::can_publish(bool paused) const {
 // Returns false while a full sync is still listing the local keys.
 bool SyncStage::has_listing() {
   if (full_ && !listing_) {
-    listing_ = cells_.list_keys(KeyListing::Role::kRequester, options_.list_keys_max);
+    listing_ = cells_.list_keys(KeyListing::Role::kRequester);
   }
-  return !listing_ || listing_->advance();
+  return !listing_ || listing_->advance(options_.list_keys_max);
 }
 
 void SyncStage::publish() {
@@ -336,21 +335,20 @@ void SyncStage::finish_partial_merges() {
   CAPSTAN_ASSERT(journal_.replaying());
   for (const std::string& key : partial_.keys()) {
     while (!pieces_.empty(bucket_of(key))) {
-      pieces_.assume_saved();
       if (has_listing()) merge_bucket(bucket_of(key));
     }
   }
 }
 
-// Stops after about a slice of key parts, or where the bucket must wait for a checkpoint.
+// Stops after about a slice of key parts.
 std::size_t SyncStage::merge_bucket(Bucket bucket) {
-  if (!pieces_.can_take(bucket)) return 0;
+  if (pieces_.empty(bucket)) return 0;
   SyncProgress progress;
   progress.listing = listing_;
   if (listing_) progress.deleted = deleted_keys_of(last_);
   std::vector<SyncSlice> parts;
   std::size_t bytes = 0;
-  while (pieces_.can_take(bucket)) {
+  while (!pieces_.empty(bucket)) {
     const bool is_key_part = pieces_.is_key_part_next(bucket);
     if (is_key_part && bytes >= options_.slice_bytes) break;
     SyncSlice part = pieces_.take(bucket);

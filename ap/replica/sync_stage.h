@@ -78,7 +78,7 @@ class SyncStage {
   bool is_complete() const { return phase_ >= Phase::kComplete; }
   // The writes that the latest complete sync has brought or will bring.
   const VersionVector& promised() const { return promised_; }
-  bool needs_checkpoint() const { return phase_ == Phase::kComplete || pieces_.needs_checkpoint(); }
+  bool needs_checkpoint() const { return phase_ == Phase::kComplete; }
   // Call this directly before the table is frozen.
   void checkpoint_begins();
   bool is_publishing() const {

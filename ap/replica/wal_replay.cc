@@ -7,6 +7,7 @@
 
 #include "ap/key/mutants.h"
 #include "ap/replica/saved_state.h"
+#include "ap/replica/staged_pieces.h"
 #include "ap/wire/mutants.h"
 #include "ap/wire/packed.h"
 #include "core/util/check.h"
@@ -224,8 +225,18 @@ void WalReplay::replay_slice(const LogRecord& record) {
   const bool unfinished = slice->unfinished;
   parts_.emplace_back(*std::move(slice), record.slice);
   if (unfinished) return;
+  replay_key_parts();
   for (const auto& [part, context] : std::exchange(parts_, {})) applier_.apply(part, context);
   replay_followers();
+}
+
+// A staged sync logs one bucket at a time. The parts stay staged, as its other pieces do.
+void WalReplay::replay_key_parts() {
+  MergeClocks clocks;
+  for (auto& [part, context] : parts_) clocks.merge(context.merges);
+  if (clocks.empty() || key_mutants::replay_omits_parts) return;
+  each_staged_key_part(table_, static_cast<Bucket>(parts_.front().first.first_bucket),
+                       [&](const SyncSlice& part) { applier_.keys().replay_part(part, clocks); });
 }
 
 // A crash can have cut off their merge. The next start may repeat it, and has then written its own.

@@ -65,6 +65,7 @@ class WalReplay {
   void replay_delta(const LogRecord& record, Delta delta, bool after_gap);
   void replay_followers();
   void replay_slice(const LogRecord& record);
+  void replay_key_parts();
 
   Table& table_;  // for Space::kMeta only
   PeerTable& peers_;

@@ -3,6 +3,7 @@
 
 #include <doctest/doctest.h>
 
+#include <algorithm>
 #include <cstddef>
 #include <memory>
 #include <string>
@@ -23,41 +24,62 @@ inline void use_small_slices(EngineWorld& world) {
   world.run(2 * kSecondTicks);
 }
 
-// Node 2 has staged a key in parts, and is isolated again. It merges them when its checkpoints are
-// released, one step in each tick.
-inline void stage_parts(EngineWorld& world, const std::string& missed) {
+// Node 2 has staged a key in parts, and is isolated again.
+inline void stage_parts(EngineWorld& world, const std::string& missed, int fields = 20) {
   world.run(kSecondTicks);
   world.cut({{0, 1}, {2}});
   world.run(kSecondTicks);
-  for (int i = 0; i < 20; ++i) redis(world, 0, "hset h f" + std::to_string(i) + " v");
+  for (int i = 0; i < fields; ++i) redis(world, 0, "hset h f" + std::to_string(i) + " v");
   redis(world, 0, missed);
   world.hold_checkpoints(2, true);
   world.heal();
-  world.run(kSecondTicks);
+  world.run(std::max(kSecondTicks, fields));
   world.cut({{0, 1}, {2}});
 }
 
-// The sender's TTL passes before the merge, and the receiver has concurrent writes.
+// Node 2 then merges one part in each tick.
+inline void begin_merge(EngineWorld& world) {
+  world.hold_checkpoints(2, false);
+  world.slow_jobs(2, true);
+  while (world.store(2).disk->work()) continue;
+}
+
+inline void checkpoint_first_parts(EngineWorld& world) {
+  world.run(2);
+  world.submit(2, DefragmentRequest{});
+  world.run(2);
+}
+
+// The receiver has concurrent writes, and the TTL of one side passes before the merge. A checkpoint
+// holds none of the parts, or the first ones.
 inline std::string crash_between_parts() {
-  for (const bool expires : {false, true}) {
-    for (int ticks = 0; ticks < 20; ++ticks) {
+  struct History {
+    std::string sender, receiver_at_last, expected;
+  };
+  const std::vector<History> histories = {{"hincrby h n 5", "exists h", "62; 16 1"},
+                                          {"expire h 3", "exists h", "2; 1 1"},
+                                          {"hincrby h n 5", "pexpire h 5", "61; 5 nil"}};
+  for (const auto& [sender, receiver_at_last, expected] : histories) {
+    for (int variant = 0; variant < 24; ++variant) {
       EngineWorld world(3);
       use_small_slices(world);
       redis(world, 0, "hincrby h n 10");
-      stage_parts(world, expires ? "expire h 3" : "hincrby h n 5");
+      stage_parts(world, sender, 60);
       redis(world, 2, "hincrby h n 1; hset h own 1");
       world.run(3 * kSecondTicks);
-      world.hold_checkpoints(2, false);
-      world.run(1);
-      world.slow_jobs(2, true);
-      world.run(ticks);
+      redis(world, 2, receiver_at_last);
+      begin_merge(world);
+      if (variant % 2 == 1) checkpoint_first_parts(world);
+      world.hold_checkpoints(2, true);
+      world.run(variant);
       world.crash(2);
+      world.hold_checkpoints(2, false);
       world.start(2);
       world.slow_jobs(2, false);
       world.run(3 * kSecondTicks);
-      const std::string read = "hlen h; hmget h n own", expected = expires ? "2; 1 1" : "22; 16 1";
+      const std::string read = "hlen h; hmget h n own";
       if (const std::string got = redis(world, 2, read); got != expected) {
-        return "node 2 reads " + got + " after " + std::to_string(ticks) + " ticks";
+        return "node 2 reads " + got + " after " + std::to_string(variant) + " ticks";
       }
       if (std::string wrong = expect_everywhere(world, read, expected); !wrong.empty())
         return wrong;
@@ -66,28 +88,25 @@ inline std::string crash_between_parts() {
   return "";
 }
 
-// Node 2 restarts with a fast clock and writes. A peer reveals the wrong clock while the last part
-// of a key waits for a checkpoint. A sync can hold a key twice, so a correction could concern that
-// key.
+// Node 2 restarts with a fast clock and writes. A peer reveals the wrong clock between two parts of
+// a key. A sync can hold a key twice, so a correction could concern that key.
 inline std::string clock_is_corrected_between_parts() {
   EngineWorld world(3);
   use_small_slices(world);
   redis(world, 0, "hset h first v");
-  stage_parts(world, "hset h last v");
-  world.hold_checkpoints(2, false);
-  while (world.store(2).disk->work()) continue;
+  stage_parts(world, "hset h last v", 4000);
+  begin_merge(world);
+  world.run(10);  // an earlier checkpoint precedes that of the sync
   world.crash(2);
   world.set_clock_error(2, 10'800 * kSecond);
   world.start(2);
-  world.hold_checkpoints(2, true);
-  world.run(kSecondTicks);
   redis(world, 2, "set other early");
   world.heal();
   world.run(3 * kSecondTicks);
   if (!world.engine(2).fingerprint().provisional) return "the correction has not waited";
-  world.hold_checkpoints(2, false);
+  world.slow_jobs(2, false);
   redis(world, 0, "set other late");
-  return expect_everywhere(world, "hlen h; get other", "22; late");
+  return expect_everywhere(world, "hlen h; get other", "4002; late");
 }
 
 // A node on a new disk crashes before a checkpoint has recorded the end of its full sync, so it

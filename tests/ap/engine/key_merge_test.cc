@@ -24,27 +24,28 @@ TEST_CASE_FIXTURE(KeyLayout, "ap key merges: a repeated full sync discards no la
 TEST_CASE_FIXTURE(KeyLayout, "ap key merges: other keys are served between the parts of a key") {
   EngineWorld world(3);
   use_small_slices(world);
-  stage_parts(world, "set other 1");
+  stage_parts(world, "set other 1", 200);
   REQUIRE(bucket_of("h") != bucket_of("other"));
-  world.hold_checkpoints(2, false);
-  while (world.store(2).disk->work()) continue;
-  world.hold_checkpoints(2, true);  // the last part cannot follow
-  world.run(kSecondTicks);
+  begin_merge(world);
+  world.hold_checkpoints(2, true);  // no part may wait for one
+  world.run(2);
   const auto large = world.submit(2, redis_txn("hlen h"));
-  CHECK(redis(world, 2, "get other; incr new") == "1; 1");
+  const auto small = world.submit(2, redis_txn("get other; incr new"));
+  world.run(10);
+  REQUIRE(*small);
+  CHECK(reply_text(**small) == "1; 1");
   CHECK(!*large);
-  world.hold_checkpoints(2, false);
   world.run(kSecondTicks);
   REQUIRE(*large);
-  CHECK(reply_text(**large) == "20");
+  CHECK(reply_text(**large) == "200");
 }
 
 TEST_CASE_FIXTURE(KeyLayout, "ap key merges: a reader of a stopped store finds no partial key") {
   EngineWorld world(3);
   use_small_slices(world);
-  stage_parts(world, "hset h last 1");
-  world.hold_checkpoints(2, false);
-  world.slow_jobs(2, true);
+  stage_parts(world, "hset h last 1", 60);
+  begin_merge(world);
+  checkpoint_first_parts(world);
   int partial = 0;
   for (int tick = 0; tick < 30; ++tick, world.run(1)) {
     const EngineWorld::Backup disk = world.back_up(2);
@@ -63,7 +64,7 @@ TEST_CASE_FIXTURE(KeyLayout, "ap key merges: a reader of a stopped store finds n
     replica.recover_offline(wal);
     const auto key = replica.key_store().read("h");
     CHECK(replica.shown().covers(key->head().seen()));
-    CHECK(key->cells().count(key->head().visible()) == (key->is_empty() ? 0 : 21));
+    CHECK(key->cells().count(key->head().visible()) == (key->is_empty() ? 0 : 61));
   }
   CHECK(partial > 0);
 }

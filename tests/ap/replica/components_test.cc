@@ -108,9 +108,9 @@ TEST_CASE("ap CausalState: a bucket stays ahead until the vector covers it") {
 }
 
 TEST_CASE_FIXTURE(Parts, "ap CellStore, KeyListing: derived state follows the cells") {
-  const auto requester = cells.list_keys(KeyListing::Role::kRequester, 1);
-  const auto server = cells.list_keys(KeyListing::Role::kServer, 1);
-  REQUIRE((requester->advance() && server->advance()));
+  const auto requester = cells.list_keys(KeyListing::Role::kRequester);
+  const auto server = cells.list_keys(KeyListing::Role::kServer);
+  REQUIRE((requester->advance(1) && server->advance(1)));
   cells.seed({}, "a", "v");
   CHECK(cells.keys() == 1);
   CHECK(cells.digest() == hash_of("a", *cells.load("a")));
