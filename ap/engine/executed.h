@@ -19,7 +19,7 @@ struct Executed {
   Dot last;                          // of the last write, where there was one
   std::vector<Want> wants;           // that its client could not have
   std::vector<std::string> deleted;  // keys whose rows ap/legacy/reclaimer.h must remove
-  KeySteps* steps = nullptr;         // gets those of the running command, in a trial
+  KeySteps* steps = nullptr;         // gets those of a trial
 };
 
 }  // namespace capstan::ap

@@ -1,10 +1,10 @@
-// The steps that one command has made on keys in a trial (ap/engine/requests.h).
+// The steps that one request has made on keys in a trial (ap/engine/requests.h).
 //
-// An AP write cannot be undone, so a command that may still be refused runs on rows that are rolled
-// back. If it is accepted, its steps are applied for real, and the command does not run again.
+// An AP write cannot be undone, so a request that may still be refused runs on rows that are rolled
+// back. If it is accepted, its steps are applied for real, and the request does not run again.
 //
 // Invariant: the steps are applied to the state and at the time at which they were made. They then
-// take the same dots, which the names of some elements contain.
+// take the same dots and revisions, which the reply and the names of some elements contain.
 #pragma once
 
 #include <cstddef>

@@ -13,8 +13,9 @@
 #include "datatypes/script_call.h"
 
 namespace capstan::ap {
-Executed Requests::run(const RequestBody& body) {
+Executed Requests::run(const RequestBody& body, KeySteps* steps) {
   Executed done;
+  done.steps = steps;
   done.at_quorum = at_quorum_;
   std::optional<Reply> no;
   ReplyBody& out = done.reply.body;
@@ -195,7 +196,7 @@ TxnResult Requests::txn(const TxnRequest& request, Executed& done) {
     } else if (const auto* data = std::get_if<DataRequest>(&op.op)) {
       response.result = run_command(*data, done);
     }
-    response.revision = replica_.revision();
+    response.revision = replica_.key_store().revision();
   }
   return out;
 }

@@ -12,7 +12,8 @@
 
 #include "ap/engine/data_rules.h"
 #include "ap/engine/executed.h"
-#include "ap/engine/trial_effects.h"
+#include "ap/engine/key_steps.h"
+#include "ap/engine/script_effects.h"
 #include "ap/replica/replica.h"
 #include "core/api/command_batch.h"
 #include "core/api/key_range.h"
@@ -49,8 +50,8 @@ class Requests {
   };
   Plan plan(const RequestBody& body) const;
   // Range, Put, DeleteRange or Txn. A write that can still be refused after its first effect runs
-  // as a trial. If that has written data, the effects of its commands are applied for real, and its
-  // other operations are repeated, because their results have revisions. A refusal changes nothing.
+  // as a trial. If that has written data, its steps are applied for real, and its reply stands.
+  // Below cluster version 5, the request runs again instead. A refusal changes nothing.
   Executed execute(const RequestBody& body, Plan plan);
   // For ap/engine/batch_run.h. These return false, and do not run the command, if it needs a wait,
   // a trial or an error reply.
@@ -61,7 +62,10 @@ class Requests {
 
  private:
   // Stops early if budget_ is exceeded.
-  Executed run(const RequestBody& body);
+  Executed run(const RequestBody& body, KeySteps* steps = nullptr);
+  // Returns the refusal of a request whose trial has ended.
+  std::optional<Executed> judge(const RequestBody& body, Plan plan, Executed& trial);
+  Executed apply(Executed trial, KeySteps& steps);
   bool is_busy() const;
   bool rows_need_trial(legacy::RowRequests::AnyWrite write) const {
     return rules_->rows() != nullptr && rules_->rows()->needs_trial(write);
@@ -76,7 +80,6 @@ class Requests {
 
   RangeResult range(const RangeRequest& request);
   DataResult run_command(const DataRequest& request, Executed& done);
-  DataResult apply_effect(Executed& done);
   DataResult run_script(const DataRequest& script, Executed& done);
   TxnResult txn(const TxnRequest& request, Executed& done);
 
@@ -85,7 +88,7 @@ class Requests {
   const std::unique_ptr<DataRules>& rules_;
   const RequestLimits limits_;
   const ScriptEnvironment scripts_;
-  TrialEffects effects_;
+  ScriptEffects effects_;
   RequestBudget budget_;  // of the running request
   bool at_quorum_ = false;
   bool has_trial_ = false;

@@ -7,6 +7,7 @@
 #include <utility>
 
 #include "ap/engine/mode_refusal.h"
+#include "ap/engine/mutants.h"
 #include "ap/engine/open_store.h"
 #include "ap/engine/requests.h"
 #include "ap/wire/mutants.h"
@@ -79,7 +80,7 @@ Executed Requests::execute(const RequestBody& body, Plan plan) {
   if (!plan.cheap && table_.work() - work_before_turn_ > kTableWorkPerIteration) {
     return refused_as_busy();
   }
-  const TrialEffects::Scope scope{effects_};
+  const ScriptEffects::Scope scope{effects_};
   if (!is_write(body)) {
     budget_ = RequestBudget(limits_for_read(body, limits_.at(replica_.cluster_version())));
     budget_.observe(table_);
@@ -90,25 +91,15 @@ Executed Requests::execute(const RequestBody& body, Plan plan) {
   has_trial_ = plan.trial;
   at_quorum_ = plan.at_quorum;
   if (plan.trial) {
-    const auto* txn = std::get_if<TxnRequest>(&body);
     budget_ = RequestBudget(limits_.at(replica_.cluster_version()));
     budget_.observe(table_);
+    KeySteps steps;
     Executed trial;
-    replica_.run_trial(budget_, [&] { trial = run(body); });
-    if (budget_.exceeded()) return not_executed(budget_.refusal());
-    const auto* results = std::get_if<TxnResult>(&trial.reply.body);
-    if (txn != nullptr && results != nullptr && has_several_commands(*txn)) {
-      budget_.check_results(*results);
-      if (budget_.exceeded()) return not_executed(budget_.refusal());
-      if (std::optional<Refusal> why = mode_refusal(*results)) {
-        Executed refusal = not_executed(*std::move(why));
-        refusal.wants = std::move(trial.wants);
-        return refusal;
-      }
-    }
-    const std::size_t proportionate = kAmplificationMax * request_bytes(body) + kSmallWriteBytes;
-    if (plan.busy && budget_.written() + budget_.held() > proportionate) return refused_as_busy();
+    replica_.run_trial(budget_, [&] { trial = run(body, rules_->rows() ? nullptr : &steps); });
+    trial.steps = nullptr;
+    if (std::optional<Executed> refusal = judge(body, plan, trial)) return *std::move(refusal);
     if (!trial.wrote) return trial;
+    if (rules_->rows() == nullptr) return apply(std::move(trial), steps);
   }
   budget_ = RequestBudget();
   Executed done = run(body);
@@ -117,44 +108,56 @@ Executed Requests::execute(const RequestBody& body, Plan plan) {
   return done;
 }
 
-// Only the real run of a write has no limits. The commands of a script are part of its effect.
+std::optional<Executed> Requests::judge(const RequestBody& body, Plan plan, Executed& trial) {
+  if (budget_.exceeded()) return not_executed(budget_.refusal());
+  const auto* txn = std::get_if<TxnRequest>(&body);
+  const auto* results = std::get_if<TxnResult>(&trial.reply.body);
+  if (txn != nullptr && results != nullptr && has_several_commands(*txn)) {
+    budget_.check_results(*results);
+    if (budget_.exceeded()) return not_executed(budget_.refusal());
+    if (std::optional<Refusal> why = mode_refusal(*results)) {
+      Executed refusal = not_executed(*std::move(why));
+      refusal.wants = std::move(trial.wants);
+      return refusal;
+    }
+  }
+  const std::size_t proportionate = kAmplificationMax * request_bytes(body) + kSmallWriteBytes;
+  if (plan.busy && budget_.written() + budget_.held() > proportionate) return refused_as_busy();
+  return std::nullopt;
+}
+
+Executed Requests::apply(Executed trial, KeySteps& steps) {
+  const std::uint64_t reply_bytes = budget_.held();
+  budget_ = RequestBudget();
+  budget_.hold(reply_bytes);
+  Executed real;
+  {
+    KeyData store(replica_, table_, real);
+    steps.take_each([&](const KeyStep& step) {
+      if (!step.key.empty())
+        budget_.write(step.key.size() + step.element.size() + step.text.size());
+      store.repeat(step);
+    });
+  }
+  CAPSTAN_ASSERT(mutants::repeated_steps_join ||
+                 (real.last == trial.last && replica_.key_store().matches_trial()));
+  trial.last = real.last;
+  end_write();
+  return trial;
+}
+
 DataResult Requests::run_command(const DataRequest& request, Executed& done) {
   const DataCommand& command = *command_of(request);
-  const auto run = [&] {
-    return is_script(command) ? run_script(request, done)
-                              : rules_->run(command, request, write_for(done));
-  };
-  if (rules_->rows() != nullptr || done.steps != nullptr) return run();
-  if (!replica_.in_trial()) return has_trial_ && !budget_.limited() ? apply_effect(done) : run();
-  TrialEffects::Effect effect;
-  const auto earlier_wants = std::ssize(done.wants);
-  done.steps = &effect.steps;
-  DataResult result = run();
-  done.steps = nullptr;
-  if (budget_.exceeded()) return result;
-  effect.result = result;
-  effect.wants.assign(done.wants.begin() + earlier_wants, done.wants.end());
-  effects_.add(std::move(effect));
-  return result;
+  return is_script(command) ? run_script(request, done)
+                            : rules_->run(command, request, write_for(done));
 }
 
-DataResult Requests::apply_effect(Executed& done) {
-  TrialEffects::Effect effect = effects_.take();
-  KeyData store(replica_, table_, done);
-  effect.steps.take_each([&](const KeyStep& step) {
-    if (!step.key.empty()) budget_.write(step.key.size() + step.element.size() + step.text.size());
-    store.repeat(step);
-  });
-  std::ranges::move(effect.wants, std::back_inserter(done.wants));
-  budget_.hold(result_bytes(effect.result));
-  return std::move(effect.result);
-}
-
+// Only the real run of a write has no limits.
 DataResult Requests::run_script(const DataRequest& script, Executed& done) {
   const bool repeats_commands = rules_->rows() != nullptr;
   if (!budget_.limited()) {
     CAPSTAN_ASSERT(repeats_commands);
-    TrialEffects::Effect tried = effects_.take();
+    ScriptEffects::Effect tried = effects_.take();
     if (mutants::script_effect_dropped && tried.writes.success.size() > 1) {
       tried.writes.success.pop_back();
     }

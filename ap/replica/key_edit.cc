@@ -108,7 +108,9 @@ void KeyEdit::note() {
   for (KeyPages::Replaced& old : replaced) {
     const KeyCell& cell = key_->cells().get(old.element);
     if (key_->notes().has_score_tree) order_.replaced(old, visible_);
-    if (store_.is_trial_ || cause_.source == Source::kConversion) {
+    if (cause_.source == Source::kConversion) continue;
+    if (store_.is_trial_) {
+      if (old.element == kOwnCell && !own_) own_ = std::move(old.cell);
       continue;
     } else if (cause_.source == Source::kUpkeep) {
       store_.collected_ = std::max(store_.collected_, ledger.collected(old, cell));
@@ -217,7 +219,7 @@ void KeyEdit::update_string(const DotSpans& visible, Revision revision) {
   notes.create = existed ? old.create : revision;
   notes.mod = revision;
   notes.version = exists ? old.version + 1 : 0;
-  store_.cells_.note_changed(key_->name(), kOwnCell);
+  if (!store_.is_trial_) store_.cells_.note_changed(key_->name(), kOwnCell);
   if (!is_announced()) return;
   std::string old_text, new_text;
   const Changes::Version before{
@@ -316,9 +318,14 @@ void KeyEdit::commit() {
   const bool is_replicated =
       !key.head().is_covered_by(seen_) || cause_.before != nullptr ||
       (cause_.source != Source::kUpkeep && (has_changed_cells_ || visible != visible_));
-  if (!store_.is_trial_ && cause_.source == Source::kConversion) {
-    count_converted(visible);
-  } else if (!store_.is_trial_) {
+  if (cause_.source == Source::kConversion) {
+    if (!store_.is_trial_) count_converted(visible);
+  } else if (store_.is_trial_) {
+    if (is_replicated) {
+      key.notes().changed = store_.trial_revision_ = next(store_.trial_revision_);
+      if (!key_mutants::trial_keeps_revisions) update_string(visible, key.notes().changed);
+    }
+  } else {
     const Entry now = Entry::of(key, visible);
     store_.cells_.snapshots().before_change(bucket_, key, seen_, is_replicated || cause_.continues);
     if (cause_.continues) {

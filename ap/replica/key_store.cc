@@ -150,6 +150,7 @@ void KeyStore::set_trial(bool is_trial) {
   close_all();
   CAPSTAN_ASSERT(open_.empty());
   is_trial_ = is_trial;
+  if (is_trial) trial_revision_ = cells_.revision();
 }
 
 }  // namespace capstan::ap

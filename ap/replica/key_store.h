@@ -104,6 +104,9 @@ class KeyStore {
   // A trial write changes only what a later read of the same request can see.
   void set_trial(bool is_trial);
   bool is_trial() const { return is_trial_; }
+  // The revision as a request sees it. A trial counts its own, as its real writes will.
+  Revision revision() const { return is_trial_ ? trial_revision_ : cells_.revision(); }
+  bool matches_trial() const { return cells_.revision() == trial_revision_; }
 
   const Table& table() const { return table_; }
   const Totals& totals() const { return totals_; }
@@ -138,6 +141,7 @@ class KeyStore {
   Totals totals_;
   Stamp collected_;
   std::vector<Revived> revived_;
+  Revision trial_revision_;
   bool is_trial_ = false, may_have_markers_ = true;
   mutable std::vector<std::shared_ptr<StoredKey>> open_;
   mutable std::array<std::string, Memtable::kExpectedMax> expected_;

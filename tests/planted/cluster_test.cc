@@ -5,6 +5,7 @@
 #include <string>
 
 #include "ap/engine/mutants.h"
+#include "ap/key/mutants.h"
 #include "ap/wire/mutants.h"
 #include "core/util/mutants.h"
 #include "cp/raft/mutants.h"
@@ -286,8 +287,9 @@ TEST_CASE("cluster mutants: no request waits for a merge that the disk has stopp
   check_scenario_catches(ap::mutants::refused_write_merges, scenario);
 }
 
-TEST_CASE("cluster mutants: the steps of a trial keep their dots") {
+TEST_CASE("cluster mutants: the steps of a trial keep their dots and revisions") {
   check_scenario_catches(ap::mutants::repeated_steps_join, script_keeps_its_dots);
+  check_scenario_catches(key_mutants::trial_keeps_revisions, trial_reports_revisions);
 }
 
 TEST_CASE("cluster mutants: SCAN and backups wait for their part of a sync") {

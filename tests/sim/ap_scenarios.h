@@ -153,6 +153,47 @@ inline std::string script_keeps_its_dots() {
   return dots == 3 ? "" : "three commands have taken " + std::to_string(dots) + " dots";
 }
 
+// The reply of a transaction is that of its trial. Each put takes one revision, and the expected
+// fields are those of etcd's data model.
+inline std::string trial_reports_revisions() {
+  const capstan::test::KeyLayout keys;
+  QuietCluster world(Mode::kAp, 1);
+  const auto created = world.insist(0, PutRequest{.key = "k", .value = "1"});
+  const RangeRequest all{.range = {"k", "l"}};
+  const TxnRequest txn{{}, {{PutRequest{.key = "k", .value = "2"}}, {all}}, {}};
+  const auto reply = world.insist(0, txn), later = world.insist(0, all);
+  REQUIRE((created && reply && later));
+  const std::vector<ResponseOp>& results = std::get<TxnResult>(reply->body).responses;
+  const Revision first = created->header.revision;
+  for (const RangeResult& read :
+       {std::get<RangeResult>(results.at(1).result), std::get<RangeResult>(later->body)}) {
+    const KeyValue& kv = read.kvs.at(0);
+    if (kv.create_revision != first || kv.mod_revision != next(first) || kv.version != 2) {
+      return "a read has version " + std::to_string(kv.version);
+    }
+  }
+  return results.at(0).revision == next(first) ? "" : "the put reports another revision";
+}
+
+// A scan needs a trial in a transaction that writes.
+inline std::string range_in_transaction_reads_once() {
+  const capstan::test::KeyLayout keys;
+  QuietCluster world(Mode::kAp, 1);
+  for (int i = 0; i < 500; ++i) {
+    REQUIRE(world.insist(0, PutRequest{.key = "k" + std::to_string(i), .value = "v"}));
+  }
+  const Table& table = world.cluster.node(0).machine()->ap_engine()->table();
+  const auto work_of = [&](RequestBody request) {
+    const std::uint64_t before = table.work();
+    REQUIRE(world.insist(0, std::move(request)));
+    return table.work() - before;
+  };
+  const RangeRequest all{.range = {"k", "l"}};
+  const std::uint64_t read = work_of(all);
+  const TxnRequest txn{{}, {{all}, {PutRequest{.key = "other", .value = "v"}}}, {}};
+  return work_of(txn) < read * 3 / 2 ? "" : "the range ran twice";
+}
+
 // A stored result needs a trial, and its sources are much larger than it.
 inline std::string stored_result_reads_once() {
   const capstan::test::KeyLayout keys;

@@ -19,7 +19,9 @@ TEST_CASE("ap: a SCAN page waits only for its own keys") { CHECK(scan_page_durin
 
 TEST_CASE("ap: a command runs once, and its steps keep their dots") {
   CHECK(stored_result_reads_once() == "");
+  CHECK(range_in_transaction_reads_once() == "");
   CHECK(script_keeps_its_dots() == "");
+  CHECK(trial_reports_revisions() == "");
 }
 
 TEST_CASE("ap: no request waits for a merge that the disk has stopped") {

@@ -1,34 +1,28 @@
-// What the data commands and scripts of one request have done in its trial.
+// What the scripts of one request have done in its trial, below cluster version 5.
 //
-// The real run applies these effects, and so cannot fail halfway.
+// The real run repeats their commands instead of the scripts, and so cannot fail halfway.
 //
 // Invariant: the real run takes the effects in the order in which the trial has added them.
 #pragma once
 
 #include <deque>
 #include <utility>
-#include <vector>
 
-#include "ap/engine/key_steps.h"
-#include "ap/wire/message.h"
 #include "core/api/reply.h"
 #include "core/api/request.h"
 #include "core/util/check.h"
 
 namespace capstan::ap {
 
-class TrialEffects {
+class ScriptEffects {
  public:
   struct Effect {
     DataResult result;
-    KeySteps steps = {};
-    std::vector<Want> wants = {};
-    // Below cluster version 5, only a script has an effect: the commands that it has issued.
-    TxnRequest writes = {};
+    TxnRequest writes;
   };
   // Discards the effects at the end of a request.
   struct Scope {
-    TrialEffects& effects;
+    ScriptEffects& effects;
     ~Scope() { effects.all_.clear(); }
   };
 
