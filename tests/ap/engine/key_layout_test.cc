@@ -262,6 +262,19 @@ TEST_CASE_FIXTURE(KeyLayout, "ap keys: a sync reads the change index from the ta
     CHECK(absent_member_reads_stored_changes(restarts) == "");
 }
 
+// Rule 4 of docs/consistency.md. Release 0.4.0 has the same results.
+TEST_CASE_FIXTURE(KeyLayout, "ap keys: an early expiry and a DEL after it spare unseen writes") {
+  EngineWorld world(3);
+  redis(world, 0, "hset h f 0; expire h 8; set s old px 2000");
+  world.run(kSecondTicks);
+  world.cut({{0, 1}, {2}});
+  redis(world, 0, "hset h g 1; set s new");
+  redis(world, 2, "pexpire h 500");
+  world.run(2 * kSecondTicks);
+  REQUIRE(redis(world, 2, "del s") == "0");
+  CHECK(expect_everywhere(world, "hgetall h; ttl h; get s", "g 1; -1; new") == "");
+}
+
 TEST_CASE_FIXTURE(KeyLayout, "ap keys: a sync that exceeds its index becomes visible at once") {
   CHECK(reads_follow_large_sync() == "");
 }
