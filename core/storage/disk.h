@@ -86,6 +86,8 @@ class Disk {
   virtual bool replication_allowed() const { return true; }
   // False while the WAL waits for space: also refuse deletes with kNoSpace.
   virtual bool deletes_allowed() const { return true; }
+  // The free space above the reserve, at the last measurement.
+  virtual std::uint64_t usable_bytes() const { return writes_allowed() ? UINT64_MAX : 0; }
   virtual std::uint64_t wal_bytes() const = 0;
 };
 

@@ -79,6 +79,11 @@ void DiskSpace::check_headroom(const Wal& wal) {
   replication_bytes_ = room - std::min(room, headroom_bytes(segment));
 }
 
+std::uint64_t DiskSpace::usable_bytes() const {
+  const std::uint64_t free = free_bytes_;
+  return writes_allowed() ? free - std::min(free, reserve_bytes_.load()) : 0;
+}
+
 std::string DiskSpace::problem() const {
   if (writes_allowed()) return {};
   std::string text = std::to_string(free_bytes_) + " bytes are free, and the reserve is " +

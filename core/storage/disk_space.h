@@ -39,6 +39,7 @@ class DiskSpace {
     return wal_fits_ && (queued_bytes < replication_bytes_ || writes_allowed());
   }
   bool deletes_allowed() const { return wal_fits_; }
+  std::uint64_t usable_bytes() const;
   // Why writes are paused, for operators. Empty if they are not.
   std::string problem() const;
 

@@ -636,6 +636,7 @@ void DiskThread::set_free_min(std::uint64_t bytes, double share) {
 
 Durability DiskThread::durability() const { return shared_->options.durability; }
 bool DiskThread::writes_allowed() const { return shared_->space.writes_allowed(); }
+std::uint64_t DiskThread::usable_bytes() const { return shared_->space.usable_bytes(); }
 bool DiskThread::replication_allowed() const {
   return shared_->space.replication_allowed(shared_->queued_bytes);
 }

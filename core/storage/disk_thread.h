@@ -72,6 +72,7 @@ class DiskThread : public Disk {
 
   Durability durability() const override;
   bool writes_allowed() const override;
+  std::uint64_t usable_bytes() const override;
   bool replication_allowed() const override;
   bool deletes_allowed() const override;
   std::uint64_t wal_bytes() const override;

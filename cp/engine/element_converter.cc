@@ -3,6 +3,8 @@
 #include <algorithm>
 #include <cstddef>
 #include <cstdint>
+#include <string>
+#include <utility>
 
 #include "core/util/check.h"
 #include "core/util/trace.h"
@@ -41,13 +43,29 @@ void ElementConverter::move_to_pages() {
         ctx_.config.name + " has converted its collections to cluster version 5");
 }
 
+// The paced checkpoints that are under way take less than this share of the store.
+bool ElementConverter::has_room_to_copy() {
+  constexpr std::uint64_t kShares = 4;
+  const std::uint64_t needed = ctx_.base.bytes_live() / kShares;
+  if (ctx_.disk.usable_bytes() > needed) return true;
+  if (!std::exchange(has_warned_, true)) {
+    trace(Level::kWarn, "conversion_paused",
+          ctx_.config.name + " needs more than " + std::to_string(needed) +
+              " free bytes above --free-bytes-min to continue the conversion of its collections. "
+              "It serves them meanwhile. Add disk space.");
+  }
+  return false;
+}
+
 void ElementConverter::copy() {
   const std::uint64_t quota = space_.quota();
   const bool near_quota = quota != 0 && ctx_.base.bytes_live() + ctx_.table.bytes() > quota / 4 * 3;
-  if (near_quota || !ctx_.disk.writes_allowed()) return;
+  if (near_quota || !has_room_to_copy()) return;
   rests_until_ = 0;
   if (ctx_.table.bytes() > ctx_.config.checkpoint_table_bytes) return;
-  copy_element_values(ctx_.table, rows_per_step());
+  if (!pace_.run([this] { copy_element_values(ctx_.table, rows_per_step()); })) {
+    return log_.request_checkpoint();
+  }
   log_.on_local_change();
   if (conversion_phase(ctx_.table) == ConversionPhase::kCopy) return;
   log_.request_checkpoint();

@@ -3,7 +3,8 @@
 // (cp/state/pages/collections.h).
 //
 // Both steps pause on a full disk. Copying takes space until the next compaction, so it also pauses
-// near the quota. Requests are served in every phase.
+// near the quota, and before it takes the disk space that clients need. Requests are served in
+// every phase.
 //
 // Invariant: at most one purge step is on the disk thread, and none starts during an install.
 #pragma once
@@ -26,6 +27,7 @@ class ElementConverter {
 
  private:
   std::size_t rows_per_step() const;
+  bool has_room_to_copy();
   void copy();
   void move_to_pages();
   void purge();
@@ -33,7 +35,7 @@ class ElementConverter {
   const Context& ctx_;
   const SpaceMonitor& space_;
   LogWriter& log_;
-  bool purging_ = false;
+  bool purging_ = false, has_warned_ = false;
   Micros rests_until_ = 0;
   ConversionPace pace_{ctx_.table, ctx_.base};
 };

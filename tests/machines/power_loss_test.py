@@ -13,7 +13,7 @@ from random import Random
 from host import SLOW_DEADLINE, run, scratch_directory
 from cluster import (CP_IN_AP, DEFAULT_AP, DEFAULT_CP, Cluster, assert_equal, case,
                      eventually_equal, main, options, placements_of, wait_until)
-from fixtures_test import unpack, wait_for_newest_version
+from fixture_cluster import unpack, wait_for_newest_version
 from guest import ExternalCluster, boot
 from history import History
 from logged_disk import LoggedDisk

@@ -2,32 +2,16 @@
 
 import contextlib
 import ctypes
-import errno
 import os
-import subprocess
 from pathlib import Path
 
 from cluster import (AP_IN_AP, AP_IN_CP, CP_IN_AP, DEFAULT_AP, DEFAULT_CP, PLACEMENTS, Cluster,
                      Skip, assert_equal, case, cluster_case, eventually_equal, main, node_case,
                      wait_until)
+from small_volume import MIB, fill, small_volume
 
-MIB = 1 << 20
 VALUE = "v" * 100_000
 FLAGS = ["--wal-segment-bytes=1MiB", "--free-bytes-min=24MiB"]
-
-
-@contextlib.contextmanager
-def small_volume(node):
-    """Puts the node on a tmpfs in a private mount namespace, and yields a path to its root."""
-    node.data.mkdir()
-    script = 'mount -t tmpfs -o size=96m tmpfs "$0" && echo mounted && exec cat'
-    with subprocess.Popen(["unshare", "--map-root-user", "--mount", "sh", "-c", script, node.data],
-                          stdin=subprocess.PIPE, stdout=subprocess.PIPE) as holder:
-        if not holder.stdout.readline():
-            raise Skip("mount namespaces are unavailable")
-        node.prefix = ["nsenter", f"--target={holder.pid}", "--user", "--mount",
-                       "--preserve-credentials", "setpriv", "--pdeathsig=KILL"]
-        yield Path(f"/proc/{holder.pid}/root{node.data}")
 
 
 @contextlib.contextmanager
@@ -38,16 +22,6 @@ def on_small_volumes(placement, size=3, count=3, flags=FLAGS):
         volumes = [stack.enter_context(small_volume(node)) for node in cluster.nodes[-count:]]
         cluster.bootstrap()
         yield cluster, volumes
-
-
-def fill(volume, leave=0):
-    with open(volume / "filler", "ab", buffering=0) as file:
-        try:
-            while True:
-                file.write(bytes(MIB))
-        except OSError as error:
-            assert_equal(error.errno, errno.ENOSPC)
-        file.truncate(file.tell() - leave)
 
 
 def has_surplus(wal):
@@ -233,46 +207,6 @@ def all_keyspaces_fit_address_space(cluster, gibibytes):
     cluster.checkpoint()
     cluster.restart()
     wait_readable(node, keys)
-
-
-@case([DEFAULT_CP, DEFAULT_AP], [8, 900], sample=lambda _, value_bytes: value_bytes == 900)
-def data_of_version_4_converts_on_a_disk_with_30_percent_free(placement, value_bytes):
-    """One large hash holds half of the data, and small hashes hold the rest."""
-    flags = ["--wal-segment-bytes=1MiB", "--free-bytes-min=4MiB"]
-    with on_small_volumes(placement, 1, 1, [*flags, "--max-cluster-version=4"]) as (cluster, disks):
-        node, value, keys = cluster.nodes[0], "v" * value_bytes, 0
-
-        def free_share():
-            space = os.statvfs(disks[0])
-            return space.f_bavail / space.f_blocks
-
-        def checkpoint():
-            metric = "capstan_checkpoint_duration_seconds_count"
-            before = node.metrics()[metric]
-            node.api("defragment")
-            wait_until(lambda: node.metrics()[metric] > before, "a checkpoint")
-
-        def fields(first):
-            return [x for field in range(first, first + 20) for x in (f"{field:08}", value)]
-
-        while free_share() > 0.33:
-            batch = range(keys, keys + 40_000 // (value_bytes + 60))
-            node.pipeline(("HSET", key, *fields(20 * i)) for i in batch for key in ("large", i))
-            keys = batch.stop
-            checkpoint()
-        cluster.stop()
-        fill(disks[0], leave=min(int(free_share() * 96 * MIB), 96 * MIB * 3 // 10))
-        node.flags = flags
-        cluster.start()
-        eventually_equal(lambda: node.check_running() and node.status()["unconverted_stores"], 0)
-        node.redis("SET", "new", "v")
-        checkpoint()
-        cluster.crash_and_restart()
-        assert_equal(node.pipeline([("HLEN", "large"), ("DBSIZE",), ("SET", "new", "v")]),
-                     [20 * keys, keys + 2, "OK"])
-        sample = [("HMGET", key, *fields(20 * i)[::2]) for i in range(0, keys, 7)
-                  for key in ("large", i)]
-        assert_equal(node.pipeline(sample), [[value] * 20] * len(sample))
 
 
 main(jobs=2)

@@ -1,49 +1,22 @@
 """Opens data directories and backups that earlier releases wrote. See make_fixtures.py."""
 
 import itertools
-import json
 import re
 import subprocess
-import tarfile
 
-from cluster import (DEFAULT_AP, DEFAULT_CP, MODES, NEWEST_VERSION, ROOT_LOGIN, assert_equal,
-                     cluster_case, eventually_equal, main, wait_until)
+from cluster import (DEFAULT_AP, DEFAULT_CP, MODES, NEWEST_VERSION, assert_equal, cluster_case,
+                     eventually_equal, main, wait_until)
 from data_types import DATA_TYPES, command
-from make_fixtures import (OTHER_MODE, RUN_DELETES, RUN_GENERATIONS, archive_path, backup_name,
-                           run_entries)
-from model import Model
+from fixture_cluster import manifest_of, unpack, wait_for_newest_version
+from make_fixtures import OTHER_MODE, RUN_DELETES, RUN_GENERATIONS, backup_name, run_entries
 from old_release import RELEASES, V0_1, V0_2, V0_3, V0_4, since
 from version_4_rows import Version4Rows
-
-
-def manifest_of(cluster):
-    return json.loads((cluster.directory / "manifest.json").read_text())
-
-
-def unpack(release, name, cluster):
-    """Gives the nodes their original addresses, and returns the expected state."""
-    with tarfile.open(archive_path(release, name)) as archive:
-        archive.extractall(cluster.directory)
-    manifest = manifest_of(cluster)
-    for node, port in zip(cluster.nodes, manifest["ports"]):
-        node.port = port
-    cluster.use_current_member_list()
-    model = Model()
-    vars(model).update(manifest["model"])
-    cluster.login = ROOT_LOGIN if "root" in model.users else None
-    cluster.founding_id = manifest.get("founding_id", "")
-    return model
 
 
 def restore_backup(cluster):
     for node in cluster.nodes:
         node.data = cluster.directory / f"restored-{node}"
         cluster.run("restore-backup", "backup", *node.serve_flags())
-
-
-def wait_for_newest_version(cluster):
-    for node in cluster.nodes:
-        eventually_equal(lambda: node.status().get("cluster_version"), NEWEST_VERSION)
 
 
 def check_whole_and_writable(cluster, model):
