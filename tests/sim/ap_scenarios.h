@@ -183,9 +183,9 @@ inline std::string range_in_transaction_reads_once() {
     REQUIRE(world.insist(0, PutRequest{.key = "k" + std::to_string(i), .value = "v"}));
   }
   const Table& table = world.cluster.node(0).machine()->ap_engine()->table();
-  const auto work_of = [&](RequestBody request) {
+  const auto work_of = [&](const RequestBody& request) {
     const std::uint64_t before = table.work();
-    REQUIRE(world.insist(0, std::move(request)));
+    REQUIRE(world.insist(0, request));
     return table.work() - before;
   };
   const RangeRequest all{.range = {"k", "l"}};
