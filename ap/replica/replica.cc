@@ -120,7 +120,8 @@ void Replica::recover(const Recovered& recovered) {
 
   const bool stored_keys = stores_keys();
   WalReplay replay(table_, peers_, causal_, provisional_, exposed_, rebuild_, applier_,
-                   books().log(), keys_, [this] { use_keys(); });
+                   books().log(), keys_, [this] { use_keys(); },
+                   [this] { return timestamps_.provisional_stamp(); });
   journal_.set_replaying(true);
   const bool gap = replay.run(recovered);
   journal_.set_replaying(false);

@@ -182,6 +182,28 @@ void TimestampRepair::correct_provisional(Beat peer, Micros tolerance, bool conc
                        std::to_string(count) + " timestamps were corrected"});
 }
 
+Stamp TimestampRepair::provisional_stamp() const {
+  std::vector<std::string> names;
+  for (const auto& [actor, last] : provisional_.dots().entries()) {
+    cells_.index().of(actor, causal_.vector().of(actor), names);
+  }
+  const DotSpans wanted(provisional_.dots());
+  Hlc latest;
+  for (const std::string& name : names) {
+    if (!keys_.holds(name)) {
+      latest.observe(cells_.load(name).value_or(Cell()).tag.stamp);
+      continue;
+    }
+    keys_.read(name)->cells().scan(
+        {}, [&](const CellSummary& some) { return some.writes.intersects(wanted); },
+        [&](ByteView /*element*/, const KeyCell& cell) {
+          latest.observe(cell.reg.tag.stamp);
+          return true;
+        });
+  }
+  return latest.last();
+}
+
 void TimestampRepair::close_provisional() {
   if (provisional_.any()) {
     // Peers pull these writes, and a pull is served only after the record below is durable.

@@ -40,6 +40,8 @@ class TimestampRepair {
   bool needs_correction(Micros tolerance) const;
   void correct_provisional(Beat peer, Micros tolerance, bool conclusive);
   void close_provisional();
+  // At least the timestamp of each stored provisional write.
+  Stamp provisional_stamp() const;
 
  private:
   void rewrite_exposed(const Beat& beat);

@@ -133,11 +133,11 @@ void WalReplay::replay(const LogRecord& record, bool after_gap) {
     case RecordKind::kInUse:
       if (record.dot.sequence.value == kRebuildEnds && !after_gap) rebuild_.mark_filled();
       if (record.dot.sequence.value == kBatchContinues) continuing_actor_ = record.dot.actor;
-      return replay_provisional(record);
+      return replay_provisional(record, after_gap);
     case RecordKind::kSound:
       followers_.clear();  // a new start logs this before its first merge
       exposed_.set_sound_actor(record.dot.actor);
-      return replay_provisional(record);
+      return replay_provisional(record, after_gap);
     case RecordKind::kAllHeeded:
       return exposed_.clear();
     case RecordKind::kStoresKeys:
@@ -158,8 +158,9 @@ void WalReplay::replay(const LogRecord& record, bool after_gap) {
   }
 }
 
-// The checkpoint can be newer than the record.
-void WalReplay::replay_provisional(const LogRecord& record) {
+// The checkpoint can be newer than the record. The HLC must not fall below a stored timestamp, and
+// the corrections of those can be in a gap.
+void WalReplay::replay_provisional(const LogRecord& record, bool after_gap) {
   const std::uint64_t number = record.dot.sequence.value;
   if (number % 2 == 1 && number != kProvisionalBegins) return;
   provisional_actor_ = number == kProvisionalBegins ? record.dot.actor : Actor();
@@ -168,6 +169,7 @@ void WalReplay::replay_provisional(const LogRecord& record) {
     return;
   }
   if (number != 0) causal_.clock() = Hlc({number});
+  if (after_gap && !mutants::clock_falls_after_gap) causal_.clock().observe(provisional_stamp_());
   provisional_.close();
 }
 

@@ -31,7 +31,8 @@ class WalReplay {
  public:
   WalReplay(Table& table, PeerTable& peers, CausalState& causal, ProvisionalWrites& provisional,
             ExposedWrites& exposed, Rebuild& rebuild, RemoteApplier& applier,
-            ConflictLog& conflicts, const KeyStore& keys, std::function<void()> use_keys)
+            ConflictLog& conflicts, const KeyStore& keys, std::function<void()> use_keys,
+            std::function<Stamp()> provisional_stamp)
       : table_(table),
         peers_(peers),
         causal_(causal),
@@ -41,7 +42,8 @@ class WalReplay {
         applier_(applier),
         conflicts_(conflicts),
         keys_(keys),
-        use_keys_(std::move(use_keys)) {}
+        use_keys_(std::move(use_keys)),
+        provisional_stamp_(std::move(provisional_stamp)) {}
 
   // Returns true if it found a gap that no earlier start has recovered from. The caller must then
   // choose its actor and call record_gap() before it logs anything else.
@@ -59,7 +61,7 @@ class WalReplay {
   std::uint64_t gap_number() const;
   Incarnation start_after_gap(const RecoveredRecord& record, Incarnation checkpointed) const;
   void replay(const LogRecord& record, bool after_gap);
-  void replay_provisional(const LogRecord& record);
+  void replay_provisional(const LogRecord& record, bool after_gap);
   bool is_provisional(const Actor& actor) const;
   void replay_batch(const LogRecord& record, bool after_gap);
   void replay_delta(const LogRecord& record, Delta delta, bool after_gap);
@@ -77,6 +79,7 @@ class WalReplay {
   ConflictLog& conflicts_;
   const KeyStore& keys_;
   std::function<void()> use_keys_;
+  std::function<Stamp()> provisional_stamp_;  // see ap/replica/timestamp_repair.h
   bool has_skipped_ = false;   // a delta that lacks its predecessor or its list of retired actors
   bool holds_record_ = false;  // the checkpoint stores keys, and the record is one of rows
   std::vector<std::pair<SyncSlice, SliceContext>> parts_;  // of a split bucket

@@ -31,6 +31,7 @@ CAPSTAN_AP_MUTANT(siblings_return);  // a sibling that was replaced comes back f
 CAPSTAN_AP_MUTANT(back_early);       // what a damaged copy kept comes back before all were met
 CAPSTAN_AP_MUTANT(gap_forgotten);    // records behind a WAL gap are replayed once it is released
 CAPSTAN_AP_MUTANT(lists_precede_gap);    // records after a WAL gap name a list from before it
+CAPSTAN_AP_MUTANT(clock_falls_after_gap);  // below a timestamp whose correction is lost
 CAPSTAN_AP_MUTANT(skipped_delta_no_gap);  // replay applies what depends on a delta that it lacks
 CAPSTAN_AP_MUTANT(log_founded_alone);    // one of three members bootstraps the keyspace log
 CAPSTAN_AP_MUTANT(voter_released);       // a member is removed before the keyspace Raft log is open

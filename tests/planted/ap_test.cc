@@ -104,6 +104,7 @@ TEST_CASE("mutants: every broken rule of the replica is caught") {
       {&mutants::gap_forgotten, slice_follows_released_gap},
       {&mutants::lists_precede_gap, [] { return retired_actors_precede_gap(true); }},
       {&mutants::skipped_delta_no_gap, [] { return retired_actors_precede_gap(false); }},
+      {&mutants::clock_falls_after_gap, [] { return gap_meets_correction("set k"); }},
       {&mutants::contacts_kept, contacts_are_removed},
       {&mutants::forgotten_member_ignored, [] { return configured_peers_are_replaced(2); }},
       {&mutants::forgotten_member_ignored, [] { return configured_peers_are_replaced(3); }},

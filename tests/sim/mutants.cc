@@ -27,6 +27,7 @@ const Switch kSwitches[] = {
     CAPSTAN_SWITCH(ap::mutants, any_node),
     CAPSTAN_SWITCH(ap::mutants, any_still),
     CAPSTAN_SWITCH(ap::mutants, back_early),
+    CAPSTAN_SWITCH(ap::mutants, clock_falls_after_gap),
     CAPSTAN_SWITCH(ap::mutants, gap_forgotten),
     CAPSTAN_SWITCH(ap::mutants, lists_precede_gap),
     CAPSTAN_SWITCH(ap::mutants, skipped_delta_no_gap),

@@ -116,6 +116,52 @@ inline std::string retired_actors_precede_gap(bool has_copies) {
   return has("cause") && has("effect") ? "" : "a write is missing after the heal";
 }
 
+// Node 1 writes with a fast clock and corrects the timestamp. A WAL gap then takes the writes at
+// each position in turn. The clock must stay fast exactly if the write has outlasted its
+// correction.
+inline std::string gap_meets_correction(const std::string& write) {
+  bool has_lost_correction = false;
+  for (std::uint64_t offset = 1;; ++offset) {
+    EngineWorld world(2);
+    world.run(2 * kSecondTicks);
+    world.cut({{0}, {1}});
+    world.crash(1);
+    sim::MemoryStore& store = world.store(1);
+    const auto before = world.back_up(1);
+    const std::uint64_t gap = store.disk->log.position + offset;
+    world.set_clock_error(1, 3600 * kSecond);
+    world.start(1);
+    world.hold_checkpoints(1, true);
+    redis(world, 1, write + " fast");
+    const Actor writer = world.engine(1).fingerprint().actor;
+    world.heal();
+    world.run(3 * kSecondTicks);
+    REQUIRE(world.engine(1).fingerprint().vector.of(writer) == Sequence{2});
+    world.cut({{0}, {1}});
+    world.crash(1);
+    if (gap > store.disk->log.position) break;
+    std::erase_if(store.disk->log.records, [&](const RecoveredRecord& record) {
+      return record.position == gap && record.type == RecordType::kDelta;
+    });
+    store.damage.impaired = "a record is corrupted";
+    store.damage.impaired_position = store.damage.impaired_last = gap;
+    store.replace_base(before.base);
+    world.set_clock_error(1, 0);
+    world.start(1);
+    const Engine::Fingerprint state = world.engine(1).fingerprint();
+    const bool is_uncorrected = state.vector.of(writer) == Sequence{1};
+    has_lost_correction |= is_uncorrected;
+    if ((state.clock.wall() > world.true_time() + 60 * kSecond) != is_uncorrected) {
+      return is_uncorrected ? "the clock is behind a stored write" : "the clock is still fast";
+    }
+    redis(world, 1, write + " later");
+    world.heal();
+    if (world.run_until_equal(10 * kSecondTicks) < 0) return "the replicas do not converge";
+  }
+  REQUIRE(has_lost_correction);
+  return "";
+}
+
 // All members that a joining node knows are removed before it has reached one.
 inline std::string contacts_are_removed() {
   EngineWorld world(2);

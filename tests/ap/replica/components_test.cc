@@ -212,7 +212,7 @@ TEST_CASE_FIXTURE(Parts, "ap LocalWriter, Rebuild, WalReplay: a salvaged write r
                     p.editor);
     rebuild.load();
     WalReplay(p.table, p.peers, p.causal, p.provisional, p.exposed, rebuild, p.applier,
-              p.cells.books().log(), p.keys, {})
+              p.cells.books().log(), p.keys, {}, {})
         .run(recovered);
     rebuild.tick();
     CHECK(rebuild.has_salvage());  // the peer has not been heard yet

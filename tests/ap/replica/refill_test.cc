@@ -431,6 +431,10 @@ TEST_CASE("ap refill: damage before an earlier WAL gap does not break the record
   for (const bool has_copies : {true, false}) CHECK(retired_actors_precede_gap(has_copies) == "");
 }
 
+TEST_CASE("ap refill: the clock stays above a timestamp whose correction is in a WAL gap") {
+  for (const char* write : {"set k", "hset k f"}) CHECK(gap_meets_correction(write) == "");
+}
+
 TEST_CASE("ap refill: a crash directly after a restore does not repeat the increment") {
   CHECK(crash_follows_restore() == "");
 }
