@@ -1,9 +1,8 @@
 // Decides up to which deadline a replica sweeps expired keys in the background.
 //
-// While all members report, the horizon is the time of the oldest report, and expiry is final. When
-// that time stands still, a member is down, cut off or hung. The horizon then follows the local
-// clock, and expiry is tentative (ap/replica/expiry_mark.h), so that expired values are still
-// freed.
+// While all members report, the horizon is the time of the oldest report. When that time stands
+// still, a member is down, cut off or hung. The horizon then follows the local clock, so that
+// expired values are still freed.
 //
 // The horizon affects only the cost of expiry. A replica that is catching up waits, because its
 // peers would have to send every renewed key again.

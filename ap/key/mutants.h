@@ -16,7 +16,6 @@ CAPSTAN_KEY_MUTANT(score_order_ignores_head);
 // Replication
 CAPSTAN_KEY_MUTANT(expiry_omits_totals);
 CAPSTAN_KEY_MUTANT(expiry_logged_apart);
-CAPSTAN_KEY_MUTANT(expiry_always_final);
 CAPSTAN_KEY_MUTANT(replayed_expiry_verified);
 CAPSTAN_KEY_MUTANT(stale_write_kept);
 CAPSTAN_KEY_MUTANT(repeated_sync_discards);

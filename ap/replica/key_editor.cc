@@ -23,7 +23,7 @@ KeyCommand& KeyEditor::command_for(ByteView key, std::optional<Stamp> stamp) {
     return write_->command;
   }
   finish();
-  expire(key, false);
+  expire(key);
   return write_.emplace(keys_, key, writer_.begin_key_write(bucket_of(key), stamp)).command;
 }
 
@@ -156,7 +156,7 @@ void KeyEditor::publish_conversion(ByteView key) {
   edit.commit();
 }
 
-bool KeyEditor::expire(ByteView key, bool is_final) {
+bool KeyEditor::expire(ByteView key) {
   CAPSTAN_ASSERT(!write_);
   if (keys_.read(key)->head().is_settled(keys_.clock())) return false;
   KeyEdit edit(keys_, key, {KeyEdit::Source::kLocal, true});
@@ -165,7 +165,6 @@ bool KeyEditor::expire(ByteView key, bool is_final) {
     observer()->settled(edit.key(), causal_.context(edit.bucket()).vector(), causal_.next_dot(),
                         keys_.clock());
   }
-  if (is_final) edit.key().rules().finalize();
   publish(edit, {}, true);
   edit.commit();
   return true;

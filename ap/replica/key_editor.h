@@ -52,8 +52,8 @@ class KeyEditor {
   void postpone(ByteView key, std::int64_t deadline, std::int64_t lease);
   // See ap/legacy/legacy.h.
   void publish_conversion(ByteView key);
-  // Writes the expiry that is due. `is_final`: no renewal can be missing here.
-  bool expire(ByteView key, bool is_final);
+  // Writes the expiry that is due.
+  bool expire(ByteView key);
 
   // Publishes a write that the caller has made under the next dot. The edit must not be committed.
   void publish(KeyEdit& edit, std::span<std::string> elements, bool is_expiry);

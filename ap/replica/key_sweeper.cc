@@ -27,22 +27,13 @@ KeySweeper::Overdue KeySweeper::overdue(std::int64_t upto, std::size_t limit) {
   return found;
 }
 
-bool KeySweeper::expire(std::int64_t upto, std::int64_t complete_until, Revision revision) {
+bool KeySweeper::expire(std::int64_t upto, Revision revision) {
   constexpr std::size_t kKeysMin = 64, kKeysMax = kCellsPerCall / kCellsPerKey;
   const std::size_t allowed = std::min(kKeysMin + (revision.value - expired_at_.value), kKeysMax);
   const auto [due, has_more] = overdue(upto, allowed);
   expired_at_ = revision;
-  if (due.empty()) return has_more;
-  const VersionVector stable = stability_.stable();
   for (const std::string& key : due) {
-    bool is_final = false;
-    {
-      const KeyHead& head = keys_.read(key)->head();
-      const auto is_reported = [&](const KeyTtl& ttl) { return ttl.deadline <= complete_until; };
-      is_final = (stable.covers(head.seen()) && std::ranges::all_of(head.ttls(), is_reported)) ||
-                 key_mutants::expiry_always_final;
-    }
-    if (editor_.expire(key, is_final)) expired_at_ = next(expired_at_);
+    if (editor_.expire(key)) expired_at_ = next(expired_at_);
     writer_.close_batch_if_large();
   }
   return has_more;

@@ -4,7 +4,8 @@
 //
 //     deadline ─► expiry ─► 250 ms ─► values freed ─► stable ─► delete ─► stable ─► cells removed
 //
-// While all members report, the expiry is a delete at once, and one visit removes the key.
+// Only a stable expiry becomes a delete. The time in a heartbeat cannot rule out a renewal, because
+// the sender's clock can step back.
 //
 // All state that a restart needs is in ap/replica/key_schedule.h.
 #pragma once
@@ -42,10 +43,10 @@ class KeySweeper {
     bool has_more = false;
   };
   Overdue overdue(std::int64_t upto, std::size_t limit);
-  // Expires some keys whose deadline is not later than `upto`, in ms. No write before
-  // `complete_until` is missing here. The number of keys grows with the writes since the last call,
-  // which `revision` counts. Both functions return whether more work may be due.
-  bool expire(std::int64_t upto, std::int64_t complete_until, Revision revision);
+  // Expires some keys whose deadline is not later than `upto`, in ms. The number of keys grows with
+  // the writes since the last call, which `revision` counts. Both functions return whether more
+  // work may be due.
+  bool expire(std::int64_t upto, Revision revision);
   bool collect(const Permissions& may);
 
  private:

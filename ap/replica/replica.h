@@ -127,9 +127,7 @@ class Replica {
   const KeyStore& key_store() const { return keys_; }
   KeyEditor& editor() { return editor_; }
   // See ap/replica/key_sweeper.h. Both return whether more work may be due.
-  bool expire_keys(Micros upto) {
-    return sweeper_.expire(upto / kMillisecond, complete_until() / kMillisecond, revision());
-  }
+  bool expire_keys(Micros upto) { return sweeper_.expire(upto / kMillisecond, revision()); }
   KeySweeper::Overdue overdue_keys(Micros upto, std::size_t limit) {
     return sweeper_.overdue(upto / kMillisecond, limit);
   }

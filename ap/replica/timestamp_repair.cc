@@ -62,7 +62,7 @@ std::set<std::string> TimestampRepair::keys_with(const VersionVector& writes) co
 std::size_t TimestampRepair::restamp_keys(const VersionVector& writes, const StampFor& stamp_for) {
   std::size_t count = 0;
   for (const std::string& name : keys_with(writes)) {
-    editor_.expire(name, false);
+    editor_.expire(name);
     std::vector<std::pair<std::string, KeyRegister>> registers;
     {
       const std::shared_ptr<const StoredKey> key = keys_.read(name);

@@ -281,8 +281,6 @@ void ReplicatedKey::publish_conversion(const Dot& dot) {
   head_.record_conversion(dot);
 }
 
-void ReplicatedKey::finalize() { head_.clear(head_.hidden_prefix()); }
-
 std::vector<Dot> ReplicatedKey::edges() const { return edges_of(head_, upkeep_); }
 
 // A whole key brings the totals that its sender had. Later increments can still drop ours. A

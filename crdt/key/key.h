@@ -189,8 +189,6 @@ class ReplicatedKey {
 
   // Writes the expiry that is due, and decides unverified ones. Returns whether it has used `dot`.
   bool settle(const Dot& dot, KeyClock clock);
-  // Makes the expiry of settle() a delete, under the same dot. No renewal may be missing here.
-  void finalize();
   // As accepts_state(), but the result holds at any time until the next free_values().
   bool reserve(const Arrival& arrival);
   // Joins an accepted state, and expires what each side held at a deadline that has passed. The

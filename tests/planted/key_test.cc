@@ -123,7 +123,6 @@ TEST_CASE("mutants: every broken rule of an engine that stores keys is caught") 
       {&repeated_sync_discards, ap::test::full_sync_is_merged_again},
       {&partial_merge_forgotten, ap::test::crash_between_parts},
       {&stale_part_forgotten, ap::test::import_follows_collected_delete},
-      {&expiry_always_final, ap::test::write_follows_missed_renewal},
       {&stale_write_kept, [] { return late_writes_return(ap::test::WayBack::kOldCopy, 0); }}};
   std::size_t position = 0;
   for (const auto& [mutant, scenario] : rows) {

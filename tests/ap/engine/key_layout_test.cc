@@ -262,6 +262,10 @@ TEST_CASE_FIXTURE(KeyLayout, "ap keys: a sync reads the change index from the ta
     CHECK(absent_member_reads_stored_changes(restarts) == "");
 }
 
+TEST_CASE_FIXTURE(KeyLayout, "ap keys: a renewal wins although its node's clock has stepped back") {
+  CHECK(renewal_follows_clock_step() == "");
+}
+
 // Rule 4 of docs/consistency.md. Release 0.4.0 has the same results.
 TEST_CASE_FIXTURE(KeyLayout, "ap keys: an early expiry and a DEL after it spare unseen writes") {
   EngineWorld world(3);
@@ -272,7 +276,7 @@ TEST_CASE_FIXTURE(KeyLayout, "ap keys: an early expiry and a DEL after it spare 
   redis(world, 2, "pexpire h 500");
   world.run(2 * kSecondTicks);
   REQUIRE(redis(world, 2, "del s") == "0");
-  CHECK(expect_everywhere(world, "hgetall h; ttl h; get s", "g 1; -1; new") == "");
+  CHECK(expect_everywhere(world, "hgetall h; pttl h; get s", "g 1; -1; new") == "");
 }
 
 TEST_CASE_FIXTURE(KeyLayout, "ap keys: a sync that exceeds its index becomes visible at once") {

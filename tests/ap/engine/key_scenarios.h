@@ -202,4 +202,27 @@ inline std::string fast_clock_expires_staged_key() {
   return "no restart has published the sync";
 }
 
+// Node 2 reports a time after the deadline, and its clock then steps back. Both errors are within
+// the tolerance. A heartbeat therefore does not prove that no renewal will follow.
+inline std::string renewal_follows_clock_step() {
+  int renewals = 0;
+  for (int ticks = 160; ticks < 240; ticks += 8) {
+    EngineWorld world(3);
+    world.set_clock_error(2, 400 * kMillisecond);
+    world.run(kSecondTicks);
+    redis(world, 0, "hset h f v; pexpire h 2000");
+    for (int tick = 0; tick < ticks; ++tick, world.run(1)) redis(world, 2, "incr busy");
+    world.cut({{0, 1}, {2}});
+    world.set_clock_error(2, -400 * kMillisecond);
+    if (redis(world, 2, "persist h") != "1") continue;
+    ++renewals;
+    world.run(4 * kSecondTicks);
+    if (std::string wrong = expect_everywhere(world, "hgetall h", "f v"); !wrong.empty()) {
+      return wrong + " after " + std::to_string(ticks) + " ticks";
+    }
+  }
+  REQUIRE(renewals > 0);
+  return "";
+}
+
 }  // namespace capstan::ap::test
