@@ -42,6 +42,7 @@ CAPSTAN_KEY_MUTANT(removed_members_slot_logged);
 CAPSTAN_KEY_MUTANT(undone_removal_unlisted);
 CAPSTAN_KEY_MUTANT(deleted_increment_merged);
 CAPSTAN_KEY_MUTANT(outline_keeps_root);
+CAPSTAN_KEY_MUTANT(orphaned_stage_kept);
 CAPSTAN_KEY_MUTANT(trial_keeps_revisions);
 // Parts of a large key (ap/replica/partial_merges.h)
 CAPSTAN_KEY_MUTANT(replay_omits_parts);

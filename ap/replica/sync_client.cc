@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "ap/key/mutants.h"
 #include "ap/wire/mutants.h"
 #include "ap/wire/packed.h"
 #include "core/util/check.h"
@@ -47,9 +48,20 @@ void SyncClient::claim_changed(MemberId peer) {
   consider_start();
 }
 
+// No expired value is freed while a sync is staged, so one that cannot end must not stay.
+bool SyncClient::is_stage_orphaned() const {
+  if (!stage_.is_receiving() || !peers_.all_heard() || key_mutants::orphaned_stage_kept)
+    return false;
+  return std::ranges::none_of(peers_.all(), [this](const auto& at) {
+    return at.second.actor == staged_by_ || stage_.can_continue(at.second.claim.vector);
+  });
+}
+
 void SyncClient::tick() {
   ++ticks_;
-  if (!session_ && (stage_.is_outdated() || stage_.is_covered())) stage_.discard();
+  if (!session_ && (stage_.is_outdated() || stage_.is_covered() || is_stage_orphaned())) {
+    stage_.discard();
+  }
   if (!session_) stage_.drop_open_parts();
   for (auto& [peer, lag] : lags_) update_lag(peer, lag);
   if (session_ && !session_->requested) send_request();
@@ -311,6 +323,7 @@ bool SyncClient::accept(std::vector<SyncSlice> parts) {
   }
   if (!std::exchange(session_->staged, true)) stage_.discard();
   staged_from_ = session_->peer;
+  staged_by_ = staged_from_ ? peers_.at(staged_from_).actor : Actor();
   stage_.add(std::move(parts), session_->progress);
   return true;
 }

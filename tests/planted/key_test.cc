@@ -118,6 +118,7 @@ TEST_CASE("mutants: every broken rule of an engine that stores keys is caught") 
       {&extended_key_detached, ap::test::keep_alive_follows_extended_key},
       {&hidden_register_hides_key, ap::test::import_follows_collected_delete},
       {&new_head_unannounced, ap::test::heal_is_announced},
+      {&orphaned_stage_kept, ap::test::source_of_sync_is_lost},
       {&replay_omits_parts, ap::test::crash_between_parts},
       {&replayed_part_lacks_clock, ap::test::crash_between_parts},
       {&repeated_sync_discards, ap::test::full_sync_is_merged_again},

@@ -7,6 +7,7 @@
 #include <cstddef>
 #include <memory>
 #include <string>
+#include <variant>
 #include <vector>
 
 #include "tests/ap/engine/late_write_scenarios.h"
@@ -107,6 +108,33 @@ inline std::string clock_is_corrected_between_parts() {
   world.slow_jobs(2, false);
   redis(world, 0, "set other late");
   return expect_everywhere(world, "hlen h; get other", "4002; late");
+}
+
+// Node 0 loses its disk while node 2 has staged a part of the writes that only it had.
+inline std::string source_of_sync_is_lost() {
+  EngineWorld world(3);
+  use_small_slices(world);
+  world.cut({{0}, {1, 2}});
+  world.run(kSecondTicks);
+  for (int i = 0; i < 500; ++i) redis(world, 0, "set k" + std::to_string(i) + " v");
+  int slices = 0;
+  world.on_send = [&](std::size_t from, const Message& message) {
+    slices += from == 0 && std::holds_alternative<SyncSlice>(message.body) ? 1 : 0;
+  };
+  world.heal();
+  for (int tick = 0; tick < 5 * kSecondTicks && slices < 20; ++tick) world.run(1);
+  world.on_send = {};
+  REQUIRE((slices >= 20 && redis(world, 2, "exists k0") == "0"));
+  world.crash(0);
+  world.wipe(0);
+  world.start(0);
+  world.run(3 * kSecondTicks);
+  redis(world, 1, "set expires v ex 1");
+  world.run(15 * kSecondTicks);
+  for (std::size_t node = 0; node < 3; ++node) {
+    if (world.status(node).tombstones > 0) return "node " + std::to_string(node) + " has garbage";
+  }
+  return "";
 }
 
 // A node on a new disk crashes before a checkpoint has recorded the end of its full sync, so it

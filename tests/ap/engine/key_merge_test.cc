@@ -21,6 +21,10 @@ TEST_CASE_FIXTURE(KeyLayout, "ap key merges: a repeated full sync discards no la
   CHECK(full_sync_is_merged_again() == "");
 }
 
+TEST_CASE_FIXTURE(KeyLayout, "ap key merges: a sync that nobody can finish stops no collection") {
+  CHECK(source_of_sync_is_lost() == "");
+}
+
 TEST_CASE_FIXTURE(KeyLayout, "ap key merges: other keys are served between the parts of a key") {
   EngineWorld world(3);
   use_small_slices(world);
