@@ -9,7 +9,7 @@
 //
 // An interrupted sync stays staged. A later session continues it if its server has seen all that
 // the earlier one had, and still holds the tombstones of all later deletes. It then brings only the
-// difference for the staged buckets.
+// difference for the staged buckets. The sync is discarded if no member can continue it.
 //
 // A large key takes a step for each of its parts (ap/replica/partial_merges.h). Other buckets take
 // turns with it.
