@@ -224,7 +224,7 @@ bool Engine::State::sweep() {
        .complete_until = replica.complete_until(),
        .all_reachable = membership.all_reachable(),
        .may_be_tentative = config.cluster_version() >= ClusterVersion::k4 &&
-                           !replica.has_staged_sync() && !mutants::expiry_awaits_all});
+                           !replica.is_catching_up() && !mutants::expiry_awaits_all});
   if (convert()) next_sweep = clock.now().monotonic + kMillisecond;
   const bool may_write = stop == Stop::kNo && may_reclaim() && checkpointer.has_room();
   const auto rank = static_cast<std::size_t>(

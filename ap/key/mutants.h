@@ -43,6 +43,10 @@ CAPSTAN_KEY_MUTANT(undone_removal_unlisted);
 CAPSTAN_KEY_MUTANT(deleted_increment_merged);
 CAPSTAN_KEY_MUTANT(outline_keeps_root);
 CAPSTAN_KEY_MUTANT(orphaned_stage_kept);
+CAPSTAN_KEY_MUTANT(stage_stops_freeing);
+CAPSTAN_KEY_MUTANT(released_while_staged);
+CAPSTAN_KEY_MUTANT(reservation_kept);
+CAPSTAN_KEY_MUTANT(interrupted_sync_delays_expiry);
 CAPSTAN_KEY_MUTANT(trial_keeps_revisions);
 // Parts of a large key (ap/replica/partial_merges.h)
 CAPSTAN_KEY_MUTANT(replay_omits_parts);

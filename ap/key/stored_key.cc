@@ -2,10 +2,10 @@
 // ap/key/key_pages.cc). The header of that page ends with the head, the upkeep and the notes.
 //
 //   notes  = v flags (1 score tree, 2 awaits a time, 4 awaits a write, 8 hidden values,
-//            16 awaits the first member, 32 old rows, 64 string, 128 scheduled), v revision of the
-//            last change, [flag 64: v that minus the mod revision, v that minus the create
-//            revision, v version], [flag 128: zigzag v first deadline minus the scheduled time], u8
-//            has dropped parts
+//            16 awaits the first member, 32 old rows, 64 string, 128 scheduled, 256 awaits an
+//            original, 512 awaits a sync), v revision of the last change, [flag 64: v that minus
+//            the mod revision, v that minus the create revision, v version], [flag 128: zigzag v
+//            first deadline minus the scheduled time], u8 has dropped parts
 #include "ap/key/stored_key.h"
 
 #include <array>
@@ -19,7 +19,8 @@
 namespace capstan::ap {
 namespace {
 
-constexpr std::uint64_t kNotesString = 64, kNotesScheduled = 128, kNotesAwaitsOriginal = 256;
+constexpr std::uint64_t kNotesString = 64, kNotesScheduled = 128, kNotesAwaitsOriginal = 256,
+                        kNotesAwaitsSync = 512;
 constexpr std::array kNotesFlags{&KeyNotes::has_score_tree,      &KeyNotes::awaits_time,
                                  &KeyNotes::awaits_write,        &KeyNotes::has_hidden_values,
                                  &KeyNotes::awaits_first_member, &KeyNotes::has_old_rows};
@@ -61,6 +62,7 @@ void StoredKey::load(ByteView head_row) {
     notes_.*kNotesFlags[bit] = (flags >> bit & 1) != 0;
   }
   notes_.awaits_original = (flags & kNotesAwaitsOriginal) != 0;
+  notes_.awaits_sync = (flags & kNotesAwaitsSync) != 0;
   notes_.changed = {in.number()};
   if ((flags & kNotesString) != 0) {
     notes_.mod = {notes_.changed.value - in.number()};
@@ -98,6 +100,7 @@ void StoredKey::save() {
   std::uint64_t flags = notes_.version > 0 ? kNotesString : 0;
   if (notes_.scheduled != KeyTtl::kNoDeadline) flags |= kNotesScheduled;
   if (notes_.awaits_original) flags |= kNotesAwaitsOriginal;
+  if (notes_.awaits_sync) flags |= kNotesAwaitsSync;
   for (std::size_t bit = 0; bit < kNotesFlags.size(); ++bit) {
     if (notes_.*kNotesFlags[bit]) flags |= std::uint64_t{1} << bit;
   }

@@ -30,14 +30,14 @@ struct KeyNotes {
   std::int64_t scheduled = KeyTtl::kNoDeadline;
   bool has_score_tree = false;  // ap/key/score_order.h
   // ap/replica/key_schedule.h has a visit of each kind for the key.
-  bool awaits_time = false, awaits_write = false;
+  bool awaits_time = false, awaits_write = false, awaits_sync = false;
   bool has_hidden_values = false;
   bool awaits_first_member = false;  // to make a stable expiry a delete
   bool has_old_rows = false;         // ap/legacy/legacy.h has yet to move some cells
   // Of a restored slot (ap/replica/rebuild.h). A full sync must send the key until it arrives.
   bool awaits_original = false;
 
-  bool has_garbage() const { return awaits_time || awaits_write || awaits_original; }
+  bool has_garbage() const { return awaits_time || awaits_write || awaits_sync || awaits_original; }
 };
 
 // The digest of a key, or zero for any other row of kKeySpace.

@@ -280,13 +280,16 @@ void KeyEdit::schedule_garbage(const Entry& now) {
                          (own_ && std::ranges::any_of(own.slots, [&](const KeySlot& slot) {
                             return !retained.contains(slot.dot());
                           }));
-  const bool hides = has_hidden_cells_ || hides_own || !key_->upkeep().reserved.empty() ||
+  const bool hides = has_hidden_cells_ || hides_own ||
                      (!hidden.empty() && hidden.intersects(key_->cells().summary().live));
   const bool has_garbage = has_tombstones_ || now.cells == 0 || own.reg.deletes ||
                            (own_ && std::ranges::any_of(own.slots, &KeySlot::is_removed)) ||
                            lists_many_deleted_actors(head);
   KeyNotes& notes = key_->notes();
   notes.has_hidden_values |= hides;
+  if (key_->upkeep().has_reservation() && !std::exchange(notes.awaits_sync, true)) {
+    store_.schedule_.visit_after_sync(key_->name());
+  }
   // The visit of a standby is late, and this can be the write that it has waited for.
   const bool has_waited = std::exchange(notes.awaits_first_member, false);
   if (!has_waited && (notes.awaits_time || !(hides || (has_garbage && !notes.awaits_write))))

@@ -72,13 +72,17 @@ bool KeyMerger::accepts(const std::vector<SyncSlice>& parts, bool is_staged) {
           BucketContext{part.vector, find_ahead(part.ahead, bucket)}.vector();
       const ReplicatedKey::Arrival arrival{*item.state, they_saw, we_saw};
       KeyEdit edit(keys_, item.key, {KeyEdit::Source::kSlice});
-      const bool reserves = is_staged && edit.key().cells().has_elements();
-      const std::size_t reserved = edit.key().upkeep().reserved.size();
-      if (reserves ? !edit.key().rules().reserve(arrival)
-                   : !edit.key().accepts(arrival, keys_.clock())) {
+      StoredKey& key = edit.key();
+      const std::size_t edges = key.upkeep().reserved.size();
+      const bool is_accepted = is_staged && key.cells().has_elements()
+                                   ? key.rules().reserve_totals(arrival)
+                                   : key.accepts(arrival, keys_.clock());
+      if (!is_accepted) {
         accepted = refuse(item.key);
+      } else if (is_staged &&
+                 (key.rules().reserve_values(arrival) || key.upkeep().reserved.size() != edges)) {
+        edit.commit();
       }
-      if (edit.key().upkeep().reserved.size() != reserved) edit.commit();
     }
   }
   return accepted;

@@ -38,7 +38,7 @@ class KeyMerger {
 
   // Whether the merge can follow at once.
   bool accepts(const Delta& delta);
-  // With `is_staged`, the merge can follow at any time until values are freed again.
+  // With `is_staged`, the keys reserve what the merge needs, so that it can follow at any time.
   bool accepts(const std::vector<SyncSlice>& parts, bool is_staged);
   // Names the keys that must come whole, until a sync that has asked for them is complete.
   void ask_for_keys(SyncRequest& request);

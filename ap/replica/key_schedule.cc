@@ -1,6 +1,7 @@
 #include "ap/replica/key_schedule.h"
 
 #include <algorithm>
+#include <utility>
 
 #include "core/util/coding.h"
 #include "core/util/limits.h"
@@ -8,7 +9,7 @@
 namespace capstan::ap {
 namespace {
 
-constexpr char kDeadlineRows = 'd', kTimedRows = 'g', kWaitingRows = 'w';
+constexpr char kDeadlineRows = 'd', kTimedRows = 'g', kSyncRows = 's', kWaitingRows = 'w';
 constexpr std::size_t kTimedPrefixBytes = 9, kWaitingPrefixBytes = 25;
 constexpr std::int64_t kVisitLeadMaxMs = 60'000;
 
@@ -60,10 +61,27 @@ void KeySchedule::visit_after(ByteView key, const Dot& write) {
   table_.put(Space::kOrder, waiting_row(write, key), {});
 }
 
+void KeySchedule::visit_after_sync(ByteView key) {
+  table_.put(Space::kOrder, std::string(1, kSyncRows).append(key), {});
+  may_have_sync_visits_ = true;
+}
+
+void KeySchedule::sync_visits(std::size_t limit, std::vector<Visit>& out) const {
+  if (!std::exchange(may_have_sync_visits_, false)) return;
+  table_.scan(Space::kOrder, std::string(1, kSyncRows), std::string(1, kSyncRows + 1),
+              [&](ByteView row, ByteView /*value*/) {
+                may_have_sync_visits_ = true;
+                if (out.size() >= limit) return false;
+                out.push_back({std::string(row), std::string(row.substr(1)), Visit::After::kSync});
+                return true;
+              });
+}
+
 void KeySchedule::timed_visits(std::int64_t now, std::size_t limit, std::vector<Visit>& out) const {
   const auto take = [&](ByteView row, ByteView /*value*/) {
     if (out.size() >= limit) return false;
-    out.push_back({std::string(row), std::string(row.substr(kTimedPrefixBytes)), true});
+    out.push_back(
+        {std::string(row), std::string(row.substr(kTimedPrefixBytes)), Visit::After::kTime});
     return true;
   };
   table_.scan(Space::kOrder, timed_row(kTimedRows, 0), timed_row(kTimedRows, now + 1), take);
@@ -85,7 +103,8 @@ void KeySchedule::stable_visits(const VersionVector& stable, std::size_t limit,
                     from = waiting_row({write.actor, {UINT64_MAX}});
                     return false;
                   }
-                  out.push_back({std::string(row), std::string(row.substr(kWaitingPrefixBytes))});
+                  out.push_back({std::string(row), std::string(row.substr(kWaitingPrefixBytes)),
+                                 Visit::After::kWrite});
                   return true;
                 });
   }

@@ -44,7 +44,12 @@ bool KeySweeper::collect(const Permissions& may) {
   constexpr std::size_t kVisitsMax = kCellsPerCall / kCellsPerKey;
   keys_.schedule().stable_visits(may.stable, kVisitsMax / 2, visits);
   const bool has_more_stable = visits.size() == kVisitsMax / 2;
-  if (may.may_free) keys_.schedule().timed_visits(keys_.clock().now, kVisitsMax, visits);
+  if (may.may_release || !key_mutants::stage_stops_freeing) {
+    keys_.schedule().timed_visits(keys_.clock().now, kVisitsMax, visits);
+  }
+  if ((may.may_release || key_mutants::released_while_staged) && !key_mutants::reservation_kept) {
+    keys_.schedule().sync_visits(kVisitsMax, visits);
+  }
   std::ranges::stable_partition(visits, [&](const auto& one) { return one.row == progress_.row; });
   std::size_t left = kCellsPerCall;
   for (const KeySchedule::Visit& one : visits) {
@@ -60,10 +65,13 @@ bool KeySweeper::collect(const Permissions& may) {
 }
 
 bool KeySweeper::visit(const KeySchedule::Visit& visit, const Permissions& may, std::size_t cells) {
-  if (progress_.row != visit.row) progress_ = {visit.row};
+  using After = KeySchedule::Visit::After;
   KeyEdit edit(keys_, visit.key, {KeyEdit::Source::kUpkeep});
   StoredKey& key = edit.key();
   KeyNotes& notes = key.notes();
+  const bool releases = visit.after == After::kSync && key.rules().release();
+  notes.has_hidden_values |= releases;
+  if (releases || progress_.row != visit.row) progress_ = {visit.row};
   ReplicatedKey::Sweep& sweep = progress_.sweep;
   const bool is_small = key.cells().is_one_page();
   sweep.cells_per_step = is_small ? SIZE_MAX : cells;
@@ -73,7 +81,8 @@ bool KeySweeper::visit(const KeySchedule::Visit& visit, const Permissions& may, 
   }
   // The values of a stable delete leave with their cells.
   const bool is_stable = may.stable.covers(key.head().seen());
-  const bool frees = visit.is_timed && notes.has_hidden_values && !progress_.has_freed &&
+  const bool frees = visit.after != After::kWrite && notes.has_hidden_values &&
+                     !progress_.has_freed &&
                      (is_small || progress_.hidden || !is_stable ||
                       key.head().cleared() != key.head().hidden_prefix());
   if (frees) {
@@ -87,14 +96,16 @@ bool KeySweeper::visit(const KeySchedule::Visit& visit, const Permissions& may, 
       return false;
     }
   }
-  const bool is_due = may.is_first || (visit.is_timed && notes.awaits_first_member);
+  const bool is_due = may.is_first || (visit.after == After::kTime && notes.awaits_first_member);
   const Dot dot = may.may_write && is_due ? causal_.next_dot() : Dot();
-  const bool needs_write = key.rules().collect(received(key, may), may.stable, dot, sweep);
+  const bool needs_write = key.rules().collect(received(key), may.stable, dot, sweep);
   if (needs_write && dot) editor_.publish(edit, {}, true);
   const bool is_complete = !sweep.next;
   if (is_complete) {
     keys_.schedule().finish(visit);
-    (visit.is_timed ? notes.awaits_time : notes.awaits_write) = false;
+    (visit.after == After::kTime    ? notes.awaits_time
+     : visit.after == After::kWrite ? notes.awaits_write
+                                    : notes.awaits_sync) = false;
     if (!key.is_empty()) schedule_next(key, may, needs_write && !dot);
     progress_ = {};
   }
@@ -106,7 +117,7 @@ void KeySweeper::schedule_next(StoredKey& key, const Permissions& may, bool need
   KeyNotes& notes = key.notes();
   const KeyHead& head = key.head();
   notes.awaits_first_member = needs_write;
-  const VersionVector commands = received(key, may);
+  const VersionVector commands = received(key);
   VersionVector restored = head.seen();
   restored.remove(commands);
   notes.awaits_original = !restored.empty() && !key_mutants::restored_slot_forgotten;
@@ -130,13 +141,10 @@ void KeySweeper::schedule_next(StoredKey& key, const Permissions& may, bool need
   keys_.schedule().visit_after(key.name(), {actor, last});
 }
 
-VersionVector KeySweeper::received(const StoredKey& key, const Permissions& may) const {
+VersionVector KeySweeper::received(const StoredKey& key) const {
   VersionVector writes = key.head().seen();
   const VersionVector& merged = causal_.context(bucket_of_hash(key.name_hash())).vector();
-  if (merged.covers(writes) || key_mutants::restored_slot_awaited) return writes;
-  VersionVector all = merged;
-  all.join(may.synced);
-  writes.meet(all);
+  if (!merged.covers(writes) && !key_mutants::restored_slot_awaited) writes.meet(merged);
   return writes;
 }
 

@@ -26,9 +26,8 @@ class KeySweeper {
   static constexpr std::size_t kCellsPerCall = 2048;
 
   struct Permissions {
-    VersionVector stable;  // empty while garbage must stay
-    VersionVector synced;  // a key can have these writes before its bucket's vector covers them
-    bool may_free = true;  // false while a staged sync relies on the values
+    VersionVector stable;     // empty while garbage must stay
+    bool may_release = true;  // false while a staged sync needs its reservations
     bool may_write = true;
     bool is_first = true;  // the other members leave the writes to the first one for a while
   };
@@ -62,7 +61,7 @@ class KeySweeper {
   bool visit(const KeySchedule::Visit& visit, const Permissions& may, std::size_t cells);
   void schedule_next(StoredKey& key, const Permissions& may, bool needs_write);
   // See ReplicatedKey::collect().
-  VersionVector received(const StoredKey& key, const Permissions& may) const;
+  VersionVector received(const StoredKey& key) const;
 
   const CausalState& causal_;
   KeyStore& keys_;

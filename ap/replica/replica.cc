@@ -92,14 +92,20 @@ void Replica::tick() {
   if (ticks_ % kListRetiredTicks == 0) stability_.list_retired();
 }
 
-// A sync that is being published can still restore an expired write, or bring what a delete covers.
+// The keys of a complete sync can be half merged, or ahead of their vectors.
 bool Replica::collect_keys(bool may_write, bool is_first) {
-  if (keys_.totals().with_garbage == 0) return false;
+  if (keys_.totals().with_garbage == 0 || stage_.is_complete()) return false;
   const bool must_stay = server_.serves_full_sync() || lacks_member_list(peers_, options_.member) ||
                          withholds_writes() || !excluded_.empty();
   return sweeper_.collect({must_stay ? VersionVector() : stability_.collectable(),
-                           stage_.promised(), !has_staged_sync(), may_write && !is_publishing(),
-                           is_first});
+                           !stage_.is_receiving(), may_write, is_first});
+}
+
+// Rows have no reservations, so an interrupted sync counts for them too.
+bool Replica::is_catching_up() const {
+  const bool may_continue =
+      client_.is_served() || !stores_keys() || key_mutants::interrupted_sync_delays_expiry;
+  return stage_.is_complete() || (stage_.is_receiving() && may_continue);
 }
 
 // ---- Durability ---------------------------------------------------------------------------------
@@ -119,9 +125,9 @@ void Replica::recover(const Recovered& recovered) {
   rebuild_.load();
 
   const bool stored_keys = stores_keys();
-  WalReplay replay(table_, peers_, causal_, provisional_, exposed_, rebuild_, applier_,
-                   books().log(), keys_, [this] { use_keys(); },
-                   [this] { return timestamps_.provisional_stamp(); });
+  WalReplay replay(
+      table_, peers_, causal_, provisional_, exposed_, rebuild_, applier_, books().log(), keys_,
+      [this] { use_keys(); }, [this] { return timestamps_.provisional_stamp(); });
   journal_.set_replaying(true);
   const bool gap = replay.run(recovered);
   journal_.set_replaying(false);

@@ -42,8 +42,8 @@
 #include <utility>
 #include <vector>
 
-#include "ap/replica/conflict_exchange.h"
 #include "ap/legacy/legacy.h"
+#include "ap/replica/conflict_exchange.h"
 #include "ap/replica/key_seeder.h"
 #include "ap/replica/key_sweeper.h"
 #include "ap/replica/rebuild.h"
@@ -173,7 +173,7 @@ class Replica {
   // See ap/replica/sync_stage.h. The caller must start a checkpoint when one is needed, call
   // publish() when it can, and serve a request only when its keys are current.
   bool needs_checkpoint() const { return stage_.needs_checkpoint(); }
-  bool has_staged_sync() const { return stage_.is_receiving() || stage_.is_complete(); }
+  bool is_catching_up() const;
   bool has_complete_sync() const { return stage_.is_complete(); }
   bool is_publishing() const { return stage_.is_publishing(); }
   // See ap/replica/partial_merges.h.

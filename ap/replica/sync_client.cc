@@ -3,7 +3,6 @@
 #include <algorithm>
 #include <utility>
 
-#include "ap/key/mutants.h"
 #include "ap/wire/mutants.h"
 #include "ap/wire/packed.h"
 #include "core/util/check.h"
@@ -48,20 +47,13 @@ void SyncClient::claim_changed(MemberId peer) {
   consider_start();
 }
 
-// No expired value is freed while a sync is staged, so one that cannot end must not stay.
-bool SyncClient::is_stage_orphaned() const {
-  if (!stage_.is_receiving() || !peers_.all_heard() || key_mutants::orphaned_stage_kept)
-    return false;
-  return std::ranges::none_of(peers_.all(), [this](const auto& at) {
-    return at.second.actor == staged_by_ || stage_.can_continue(at.second.claim.vector);
-  });
+bool SyncClient::is_served() const {
+  return session_ && (!session_->peer || !lags_.at(session_->peer).timed_out);
 }
 
 void SyncClient::tick() {
   ++ticks_;
-  if (!session_ && (stage_.is_outdated() || stage_.is_covered() || is_stage_orphaned())) {
-    stage_.discard();
-  }
+  if (!session_ && stage_.is_receiving() && !stage_.is_useful(peers_)) stage_.discard();
   if (!session_) stage_.drop_open_parts();
   for (auto& [peer, lag] : lags_) update_lag(peer, lag);
   if (session_ && !session_->requested) send_request();
@@ -247,10 +239,7 @@ void SyncClient::send_request() {
   timer_.restart(time_at(ticks_));
   if (session_->full() && !session_->progress.listing->advance(options_.list_keys_max)) return;
   session_->requested = true;
-  if (stage_.is_outdated()) stage_.discard();
-  session_->staged =
-      stage_.is_receiving() && (session_->peer == staged_from_ ||
-                                stage_.can_continue(peers_.at(session_->peer).claim.vector));
+  session_->staged = stage_.may_continue(peers_.at(session_->peer));
   SyncRequest request{session_->id,
                       causal_.vector(),
                       session_->staged ? stage_.ahead() : causal_.ahead(),
@@ -322,9 +311,8 @@ bool SyncClient::accept(std::vector<SyncSlice> parts) {
     return true;
   }
   if (!std::exchange(session_->staged, true)) stage_.discard();
-  staged_from_ = session_->peer;
-  staged_by_ = staged_from_ ? peers_.at(staged_from_).actor : Actor();
-  stage_.add(std::move(parts), session_->progress);
+  const Actor server = session_->peer ? peers_.at(session_->peer).actor : Actor();
+  stage_.add(std::move(parts), session_->progress, server);
   return true;
 }
 

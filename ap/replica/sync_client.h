@@ -54,6 +54,8 @@ class SyncClient {
   bool paused() const { return paused_; }
   // Whether this replica can be the gateway of its zone for `peer`.
   bool can_fetch_from(MemberId peer) const;
+  // Whether a session is open, and its peer has not let the last one time out.
+  bool is_served() const;
 
   // Advances time, and the listing or sketch of a full sync.
   void tick();
@@ -106,7 +108,6 @@ class SyncClient {
   std::uint64_t ticks_to_wait(MemberId peer, const Lag& lag) const;
   bool may_ask(MemberId peer) const;
   bool has_timed_out();
-  bool is_stage_orphaned() const;
   void consider_start();
   MemberId choose_peer();
   void start(MemberId peer, bool full);
@@ -130,8 +131,6 @@ class SyncClient {
   const Zones& zones_;
   std::map<MemberId, Lag> lags_;
   std::optional<Session> session_;
-  MemberId staged_from_;  // its heartbeat can be older than its slices
-  Actor staged_by_;       // of that member, at that time
   bool paused_ = false;
   std::uint64_t ticks_ = 0, next_start_tick_ = 0;
   TransferTimer timer_;  // of the session; its backoff lasts until a slice arrives

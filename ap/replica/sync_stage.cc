@@ -11,6 +11,7 @@
 #include <utility>
 #include <vector>
 
+#include "ap/key/mutants.h"
 #include "ap/replica/saved_state.h"
 #include "ap/wire/mutants.h"
 #include "ap/wire/packed.h"
@@ -140,11 +141,7 @@ VersionVector SyncStage::already_held() const {
 
 // A full sync omits the writes that the server has deleted and garbage-collected. It finds those
 // that the replica held at its start, but not those that have arrived since.
-bool SyncStage::is_outdated() const { return is_receiving() && full_ && already_held() != held_; }
-
-bool SyncStage::is_covered() const {
-  return is_receiving() && causal_.vector().covers(coverage_.back().vector);
-}
+bool SyncStage::is_outdated() const { return full_ && already_held() != held_; }
 
 bool SyncStage::can_continue(const VersionVector& theirs, const VersionVector& trimmed) const {
   if (!is_receiving() || is_outdated()) return false;
@@ -155,6 +152,21 @@ bool SyncStage::can_continue(const VersionVector& theirs, const VersionVector& t
   }
   return joined(theirs, causal_.vector()).covers(coverage_.back().vector) ||
          mutants::any_server_continues;
+}
+
+// A server's heartbeat can be older than its slices.
+bool SyncStage::may_continue(const PeerTable::Peer& peer) const {
+  if (!is_receiving()) return false;
+  const bool is_unknown = !peer.heard || peer.actor == server_;
+  return can_continue(is_unknown ? coverage_.back().vector : peer.claim.vector);
+}
+
+bool SyncStage::is_useful(const PeerTable& peers) const {
+  CAPSTAN_ASSERT(is_receiving());
+  return !causal_.vector().covers(coverage_.back().vector) &&
+         (std::ranges::any_of(peers.all(),
+                              [this](const auto& at) { return may_continue(at.second); }) ||
+          key_mutants::orphaned_stage_kept);
 }
 
 AheadVectors SyncStage::ahead() const {
@@ -207,9 +219,11 @@ void SyncStage::take_key_parts(SyncSlice& slice) {
   if (std::erase_if(slice.cells, continues) > 0) slice.packed.reset();
 }
 
-void SyncStage::add(std::vector<SyncSlice> parts, const SyncProgress& progress) {
+void SyncStage::add(std::vector<SyncSlice> parts, const SyncProgress& progress,
+                    const Actor& server) {
   CAPSTAN_ASSERT(!is_complete());
   pieces_.close_parts();
+  server_ = server;
   phase_ = Phase::kReceiving;
   full_ = full_ || parts.back().full;
   if (full_) keys_.clear();

@@ -9,7 +9,8 @@
 //
 // An interrupted sync stays staged. A later session continues it if its server has seen all that
 // the earlier one had, and still holds the tombstones of all later deletes. It then brings only the
-// difference for the staged buckets. The sync is discarded if no member can continue it.
+// difference for the staged buckets. The sync is kept as long as it has a missing write and some
+// member may continue it. Its keys reserve what they need (crdt/key/key.h), so it stops no freeing.
 //
 // A large key takes a step for each of its parts (ap/replica/partial_merges.h). Other buckets take
 // turns with it.
@@ -29,6 +30,7 @@
 #include <utility>
 #include <vector>
 
+#include "ap/replica/peer_table.h"
 #include "ap/replica/remote_applier.h"
 #include "ap/replica/staged_keys.h"
 #include "ap/replica/staged_pieces.h"
@@ -55,10 +57,14 @@ class SyncStage {
   // Whether a server that has seen `theirs` can continue the staged sync. It has garbage-collected
   // the tombstones in `trimmed`.
   bool can_continue(const VersionVector& theirs, const VersionVector& trimmed = {}) const;
+  // The same, judged by the peer's last heartbeat.
+  bool may_continue(const PeerTable::Peer& peer) const;
+  // Whether an incomplete sync is worth keeping.
+  bool is_useful(const PeerTable& peers) const;
   // The vectors of the buckets that are ahead, including what is staged for them.
   AheadVectors ahead() const;
   // Stages one read of a server. It has several parts if a bucket was split.
-  void add(std::vector<SyncSlice> parts, const SyncProgress& progress);
+  void add(std::vector<SyncSlice> parts, const SyncProgress& progress, const Actor& server);
   // Moves the parts of keys from a slice to the table, apart from their last ones. They are open
   // until add() gets their read, and discard() leaves them.
   void take_key_parts(SyncSlice& slice);
@@ -70,9 +76,6 @@ class SyncStage {
   void discard();
   // Erases a sync of rows, in any phase, when the replica begins to store keys.
   void drop() { clear(); }
-  // Whether other sources have made an incomplete sync unsafe, or needless.
-  bool is_outdated() const;
-  bool is_covered() const;
 
   // Whether a complete sync has yet to be merged. No other sync may start until then.
   bool is_complete() const { return phase_ >= Phase::kComplete; }
@@ -113,6 +116,7 @@ class SyncStage {
   void index_keys(const SyncSlice& piece);
   void save();
   VersionVector already_held() const;
+  bool is_outdated() const;
   bool can_merge(const BucketQueue& queue) const;
   bool has_listing();
   std::size_t merge_bucket(Bucket bucket);
@@ -135,6 +139,7 @@ class SyncStage {
   VersionVector trimmed_;
   SyncSlice last_;  // of a complete sync, without cells
 
+  Actor server_;  // of the latest add()
   VersionVector promised_;
   StagedPieces pieces_{table_};
   StagedKeys keys_{8 * options_.index_bytes_max};  // empty if full_

@@ -14,8 +14,9 @@
 //   TTL      = dot, zigzag v deadline, u8 flags (1 lease, 2 its dot is that of the string, 4 other
 //              string, 8 it holds other than the undeleted writes, 16 unverified expiry), [flag 1:
 //              zigzag v lease], [flag 4: dot], [flag 8: spans], [flag 16: list of expired dots]
-//   upkeep   = u8 flags (1 to 4), [flag 1: list of freed dots], [flag 2: list of reserved dots],
-//              [flag 4: lists of the seen, cleared and hidden dots of the snapshot]
+//   upkeep   = u8 flags (1 to 8), [flag 1: list of freed dots], [flag 2: list of reserved dots],
+//              [flag 8: spans of the reserved values], [flag 4: lists of the seen, cleared and
+//              hidden dots of the snapshot]
 //   summary  = u8 flags (1 not all writes are live, 2 tombstones), spans of the writes, [flag 1:
 //              live spans], [flag 2: spans]
 //   cells    = list of (b element, cell)
@@ -57,7 +58,7 @@ struct SummaryFlag {
   static constexpr unsigned kLive = 1, kTombstones = 2, kAll = 3;
 };
 struct UpkeepFlag {
-  static constexpr unsigned kFreed = 1, kReserved = 2, kSnapshot = 4, kAll = 7;
+  static constexpr unsigned kFreed = 1, kReserved = 2, kSnapshot = 4, kValues = 8, kAll = 15;
 };
 struct StateFlag {
   static constexpr std::uint8_t kWhole = 1, kPart = 2, kString = 4, kAll = 7;
@@ -142,10 +143,12 @@ void KeyWriter::ttl(const KeyTtl& ttl, const KeyHead& head) {
 void KeyWriter::upkeep(const KeyUpkeep& upkeep) {
   number((upkeep.freed.empty() ? 0 : UpkeepFlag::kFreed) |
          (upkeep.reserved.empty() ? 0 : UpkeepFlag::kReserved) |
+         (upkeep.reserved_values.empty() ? 0 : UpkeepFlag::kValues) |
          (upkeep.snapshot ? UpkeepFlag::kSnapshot : 0));
   if (!upkeep.freed.empty()) vector(upkeep.freed);
   if (!upkeep.reserved.empty()) number(upkeep.reserved.size());
   for (const Dot& edge : upkeep.reserved) dot(edge);
+  if (!upkeep.reserved_values.empty()) spans(upkeep.reserved_values);
   if (!upkeep.snapshot) return;
   vector(upkeep.snapshot->seen);
   vector(upkeep.snapshot->cleared);
@@ -306,6 +309,7 @@ void KeyReader::upkeep(KeyUpkeep& empty) {
     for (std::uint64_t left = count(); left > 0 && in_.ok(); --left)
       empty.reserved.push_back(dot());
   }
+  if ((flags & UpkeepFlag::kValues) != 0) empty.reserved_values = spans();
   if ((flags & UpkeepFlag::kSnapshot) != 0) empty.snapshot = {vector(), vector(), vector()};
 }
 

@@ -285,7 +285,7 @@ std::vector<Dot> ReplicatedKey::edges() const { return edges_of(head_, upkeep_);
 
 // A whole key brings the totals that its sender had. Later increments can still drop ours. A
 // reserved edge counts as known, so it must have its total here.
-bool ReplicatedKey::reserve(const Arrival& arrival) {
+bool ReplicatedKey::reserve_totals(const Arrival& arrival) {
   const std::optional<std::vector<Dot>> needed =
       edges_for(head_, upkeep_, arrival, KeyTtl::kNoDeadline - 1);
   if (!needed) return false;
@@ -299,6 +299,30 @@ bool ReplicatedKey::reserve(const Arrival& arrival) {
     if (edge && !is_permanent && is_new) upkeep_.reserved.push_back(edge);
   }
   return true;
+}
+
+// A delta omits the values that we had. Only a TTL that is new here can restore them.
+bool ReplicatedKey::reserve_values(const Arrival& arrival) {
+  if (arrival.state.is_whole || key_mutants::staged_values_freed) return false;
+  DotSpans held;
+  for (const KeyTtl& ttl : arrival.state.head.ttls()) {
+    const KeyTtl* ours = head_.find(ttl.dot);
+    if (ours != nullptr ? *ours == ttl : arrival.we_saw.covers(ttl.dot)) continue;
+    for (const DotSpan& span : ttl.held) {
+      const KeyHead::Writer here = head_.writer(span.actor);
+      held.add({span.actor, std::max(span.after, here.cleared), std::min(span.last, here.last)});
+    }
+  }
+  if (upkeep_.reserved_values.contains(held)) return false;
+  for (const DotSpan& span : held) upkeep_.reserved_values.add(span);
+  return true;
+}
+
+bool ReplicatedKey::release() {
+  const bool had_reservation = upkeep_.has_reservation();
+  upkeep_.reserved.clear();
+  upkeep_.reserved_values.clear();
+  return had_reservation;
 }
 
 // Call this after each join of the head, which can restore hidden writes.
@@ -418,8 +442,10 @@ void ReplicatedKey::join_cells(const Arrival& arrival, const KeyHead& result, Ke
 }
 
 void ReplicatedKey::free_values(Sweep& sweep) {
-  upkeep_.reserved.clear();
-  const DotSpans kept = key_mutants::unverified_expiry_frees ? head_.visible() : head_.retained();
+  DotSpans kept = key_mutants::unverified_expiry_frees ? head_.visible() : head_.retained();
+  for (const DotSpan& span : upkeep_.reserved_values.without(DotSpans(head_.cleared()))) {
+    kept.add(span);
+  }
   const auto has_hidden = [&](const CellSummary& some) { return !kept.contains(some.live); };
   sweep_cells(cells_, sweep, has_hidden, [&](KeyCell& cell) {
     const Dot write = cell.reg.tag.dot;

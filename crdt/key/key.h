@@ -129,8 +129,11 @@ struct KeyUpkeep {
 
   VersionVector freed;  // covers every register that has lost its value
   std::optional<Snapshot> snapshot;
-  std::vector<Dot> reserved = {};  // the edges of heads that have yet to be merged
+  // What the states that have yet to be merged need: the totals at these edges, and these values.
+  std::vector<Dot> reserved = {};
+  DotSpans reserved_values = {};
 
+  bool has_reservation() const { return !reserved.empty() || !reserved_values.empty(); }
   friend bool operator==(const KeyUpkeep&, const KeyUpkeep&) = default;
 };
 
@@ -189,8 +192,12 @@ class ReplicatedKey {
 
   // Writes the expiry that is due, and decides unverified ones. Returns whether it has used `dot`.
   bool settle(const Dot& dot, KeyClock clock);
-  // As accepts_state(), but the result holds at any time until the next free_values().
-  bool reserve(const Arrival& arrival);
+  // A reservation keeps a state acceptable until release(), whatever expires or is freed meanwhile.
+  // As accepts_state(), and reserves the totals of the elements.
+  bool reserve_totals(const Arrival& arrival);
+  // For an accepted state. Both functions return whether they have changed the reservation.
+  bool reserve_values(const Arrival& arrival);
+  bool release();
   // Joins an accepted state, and expires what each side held at a deadline that has passed. The
   // parts of a state need one clock, and nothing may read or change the key between them. They then
   // have the result and the losses of one merge, and the last part writes the expiry.
@@ -213,7 +220,7 @@ class ReplicatedKey {
   // A write that changes nothing, and makes each replica that lacks it fetch the whole key.
   void publish_conversion(const Dot& dot);
 
-  // Frees the values of hidden writes.
+  // Frees the values of hidden writes, unless they are reserved.
   void free_values(Sweep& sweep);
   // Removes stable garbage. A write is stable if every member has it and nothing concurrent can
   // still arrive. A stable expiry first becomes a delete. Returns whether that needs a write,

@@ -41,6 +41,7 @@ CAPSTAN_KEY_MUTANT(total_not_fetched);
 CAPSTAN_KEY_MUTANT(staged_totals_dropped);
 CAPSTAN_KEY_MUTANT(senders_totals_dropped);
 CAPSTAN_KEY_MUTANT(reserved_total_assumed);
+CAPSTAN_KEY_MUTANT(staged_values_freed);
 CAPSTAN_KEY_MUTANT(repair_unsent);
 CAPSTAN_KEY_MUTANT(unstable_state_collected);
 CAPSTAN_KEY_MUTANT(restored_write_collected);

@@ -76,6 +76,9 @@ TEST_CASE("mutants: every broken rule of a key's transfer is caught") {
   key_mutants::reserved_total_assumed = true;
   CHECK(delta_overtakes_reserved_key() != "");
   key_mutants::reserved_total_assumed = false;
+  key_mutants::staged_values_freed = true;
+  CHECK(expiry_follows_reserved_renewal() != "");
+  key_mutants::staged_values_freed = false;
   for (bool* mutant : {&key_mutants::part_forgets_head, &key_mutants::part_drops_totals}) {
     CHECK(parts_meet_passed_deadline() == "");
     *mutant = true;
@@ -119,6 +122,10 @@ TEST_CASE("mutants: every broken rule of an engine that stores keys is caught") 
       {&hidden_register_hides_key, ap::test::import_follows_collected_delete},
       {&new_head_unannounced, ap::test::heal_is_announced},
       {&orphaned_stage_kept, ap::test::source_of_sync_is_lost},
+      {&reservation_kept, ap::test::source_of_sync_is_lost},
+      {&stage_stops_freeing, ap::test::source_of_sync_is_away},
+      {&interrupted_sync_delays_expiry, ap::test::source_of_sync_is_away},
+      {&released_while_staged, ap::test::source_of_sync_is_away},
       {&replay_omits_parts, ap::test::crash_between_parts},
       {&replayed_part_lacks_clock, ap::test::crash_between_parts},
       {&repeated_sync_discards, ap::test::full_sync_is_merged_again},

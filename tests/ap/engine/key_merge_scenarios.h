@@ -110,31 +110,75 @@ inline std::string clock_is_corrected_between_parts() {
   return expect_everywhere(world, "hlen h; get other", "4002; late");
 }
 
-// Node 0 loses its disk while node 2 has staged a part of the writes that only it had.
-inline std::string source_of_sync_is_lost() {
-  EngineWorld world(3);
+// Only node 0 has renewed the strings r<N> and the hashes h<N>, which expire soon elsewhere. Node 2
+// stages a tenth of these renewals, and then loses node 0.
+inline constexpr std::size_t kRenewedKeys = 100, kRenewedValueBytes = 1000;
+inline void interrupt_sync_of_renewals(EngineWorld& world) {
   use_small_slices(world);
+  const std::string value(kRenewedValueBytes, 'v');
+  const auto for_each_key = [](const auto& run) {
+    for (std::size_t i = 0; i < kRenewedKeys; ++i) run((i % 2 ? "h" : "r") + std::to_string(i));
+  };
+  for_each_key([&](const std::string& key) {
+    redis(world, 0, (key[0] == 'h' ? "hset " + key + " f " : "set " + key + " ") + value);
+    redis(world, 0, "expire " + key + " 8");
+  });
+  world.run(kSecondTicks);
   world.cut({{0}, {1, 2}});
   world.run(kSecondTicks);
+  for_each_key([&](const std::string& key) { redis(world, 0, "expire " + key + " 900"); });
   for (int i = 0; i < 500; ++i) redis(world, 0, "set k" + std::to_string(i) + " v");
   int slices = 0;
   world.on_send = [&](std::size_t from, const Message& message) {
     slices += from == 0 && std::holds_alternative<SyncSlice>(message.body) ? 1 : 0;
   };
-  world.heal();
-  for (int tick = 0; tick < 5 * kSecondTicks && slices < 20; ++tick) world.run(1);
+  world.cut({{0, 2}, {1}});
+  for (int tick = 0; tick < 4 * kSecondTicks && slices < 40; ++tick) world.run(1);
   world.on_send = {};
-  REQUIRE((slices >= 20 && redis(world, 2, "exists k0") == "0"));
+  REQUIRE((slices >= 40 && redis(world, 2, "exists k0") == "0"));
+  world.cut({{0}, {1, 2}});
+}
+
+// The node frees the values that the staged sync does not need, also after a restart.
+inline std::string source_of_sync_is_away() {
+  EngineWorld world(3);
+  interrupt_sync_of_renewals(world);
+  const std::string large(kRenewedKeys * kRenewedValueBytes, 'v');
+  for (const bool restarts : {false, true}) {
+    if (restarts) {
+      world.stop(2);
+      world.start(2);
+    }
+    world.cut({{0}, {1}, {2}});
+    redis(world, 2, "set expires " + large + " ex 1");
+    world.run(15 * kSecondTicks);
+    const std::size_t values =
+        (stored_cell_bytes(world, 2) - stored_cell_bytes(world, 1)) / kRenewedValueBytes;
+    if (values == 0 || values > kRenewedKeys / 4) return std::to_string(values) + " values stay";
+  }
+  world.heal();
+  world.run_until_equal(60 * kSecondTicks);
+  for (std::size_t i = 0; i < kRenewedKeys; ++i) {
+    const std::string number = std::to_string(i);
+    const std::string value = redis(world, 2, i % 2 ? "hget h" + number + " f" : "get r" + number);
+    if (value.size() != kRenewedValueBytes) return "a renewed key reads " + value;
+  }
+  return "";
+}
+
+inline std::string source_of_sync_is_lost() {
+  EngineWorld world(3);
+  interrupt_sync_of_renewals(world);
   world.crash(0);
   world.wipe(0);
+  world.heal();
   world.start(0);
-  world.run(3 * kSecondTicks);
-  redis(world, 1, "set expires v ex 1");
-  world.run(15 * kSecondTicks);
+  world.run(25 * kSecondTicks);
   for (std::size_t node = 0; node < 3; ++node) {
     if (world.status(node).tombstones > 0) return "node " + std::to_string(node) + " has garbage";
   }
-  return "";
+  const ReplicaProgress progress = world.engine(2).progress();
+  return progress.received == progress.announced ? "" : "the sync stays staged";
 }
 
 // A node on a new disk crashes before a checkpoint has recorded the end of its full sync, so it

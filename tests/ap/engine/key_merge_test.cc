@@ -21,7 +21,11 @@ TEST_CASE_FIXTURE(KeyLayout, "ap key merges: a repeated full sync discards no la
   CHECK(full_sync_is_merged_again() == "");
 }
 
-TEST_CASE_FIXTURE(KeyLayout, "ap key merges: a sync that nobody can finish stops no collection") {
+TEST_CASE_FIXTURE(KeyLayout, "ap key merges: an interrupted sync keeps only the values it needs") {
+  CHECK(source_of_sync_is_away() == "");
+}
+
+TEST_CASE_FIXTURE(KeyLayout, "ap key merges: a sync that nobody can finish is discarded") {
   CHECK(source_of_sync_is_lost() == "");
 }
 

@@ -6,6 +6,7 @@
 #include <string>
 #include <utility>
 
+#include "ap/key/key_rows.h"
 #include "ap/legacy/reclaimer.h"
 #include "ap/replica/cell.h"
 #include "datatypes/expiry.h"
@@ -21,9 +22,13 @@ inline std::uint64_t own_writes(EngineWorld& world, std::size_t node) {
 // The bytes of the cells in a node's last checkpoint.
 inline std::size_t stored_cell_bytes(const EngineWorld& world, std::size_t node) {
   std::size_t bytes = 0;
-  for (const auto& [name, cell] :
-       world.base(node).contents().live[static_cast<std::size_t>(Space::kCell)]) {
+  const auto& spaces = world.base(node).contents().live;
+  for (const auto& [name, cell] : spaces[static_cast<std::size_t>(Space::kCell)]) {
     bytes += name.size() + cell.size();
+  }
+  for (const auto& [name, page] : spaces[static_cast<std::size_t>(kKeySpace)]) {
+    const bool is_of_key = name.starts_with(kHeadPrefix) || name.starts_with(kPagePrefix);
+    if (is_of_key) bytes += name.size() + page.size();
   }
   return bytes;
 }

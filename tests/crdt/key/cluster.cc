@@ -14,6 +14,20 @@ constexpr int kIncrementsPerActor = 15;  // of one element, so that a sum fits i
 
 std::string stored_text(const KeyState& state) { return text_of(state, {state.head, state.cells}); }
 
+// Every deadline passes between the reservation and the merge, and the replica frees what it can.
+bool survives_staging(MemoryKey ours, const KeyArrival& arrival, const Dot& dot) {
+  constexpr KeyClock kEnd{KeyTtl::kNoDeadline - 1, KeyTtl::kNoDeadline - 1};
+  ours.open().reserve_values(arrival);
+  VersionVector we_saw = arrival.we_saw;
+  if (ours.open().settle(dot, kEnd)) we_saw.raise(dot.actor, dot.sequence);
+  ReplicatedKey::Sweep all;
+  ours.open().free_values(all);
+  ours.open().join({arrival.state, arrival.they_saw, we_saw});
+  return std::ranges::all_of(ours.state.cells, [kept = ours.state.head.retained()](const auto& at) {
+    return at.second.reg.value || !at.second.reg.is_shown(kept);
+  });
+}
+
 KeyState joined_states(KeyState a, const VersionVector& a_saw, const KeyState& b,
                        const VersionVector& b_saw) {
   a.head.join(b.head, a_saw, b_saw);
@@ -282,6 +296,9 @@ const char* Cluster::receive(const Message& message) {
     receipt = one.key.open().receive({delta, sender.vector, one.vector}, next_dot(at), clock(at));
     if (receipt && stored_text(one.key.state) != stored_text(by_whole.state)) {
       return "a delta has another result than the whole key";
+    }
+    if (receipt && !survives_staging(before, {delta, sender.vector, one.vector}, next_dot(at))) {
+      return "a staged delta needs a value that has been freed";
     }
     ++(receipt ? counts_.deltas : counts_.fetches);
     if (!receipt) {

@@ -18,6 +18,7 @@ TEST_CASE("key: every directed history reads as documented") {
 TEST_CASE("key: a reserved delta stays acceptable") {
   CHECK(increment_follows_reserved_expiry() == "");
   CHECK(delta_overtakes_reserved_key() == "");
+  CHECK(expiry_follows_reserved_renewal() == "");
 }
 
 TEST_CASE("key: the last part of a state expires only what our side had seen") {

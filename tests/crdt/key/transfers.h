@@ -27,7 +27,7 @@ inline std::string increment_follows_reserved_expiry() {
 
   const VersionVector asked = vector_of({{a, {1}}}), they_saw = vector_of({{a, {1}}, {b, {2}}});
   const KeyState delta = theirs.delta_for(asked);
-  if (!ours.open().reserve({delta, they_saw, asked})) return "the delta is refused";
+  if (!ours.open().reserve_totals({delta, they_saw, asked})) return "the delta is refused";
   KeyCommand(ours.open(), {{3}, {a, {2}}}).add("n", 1);
   if (!ours.open().receive({delta, they_saw, vector_of({{a, {2}}})}, {a, {3}}, late)) {
     return "a reserved delta is refused";
@@ -45,12 +45,39 @@ inline std::string delta_overtakes_reserved_key() {
   KeyCommand(ours.open(), {{3}, {a, {2}}}).add("n", 1);
 
   const VersionVector we_saw = vector_of({{a, {2}}}), they_saw = vector_of({{a, {1}}, {b, {1}}});
-  if (!ours.open().reserve({theirs.state, they_saw, we_saw})) return "a whole key is refused";
+  if (!ours.open().reserve_totals({theirs.state, they_saw, we_saw}))
+    return "a whole key is refused";
   const KeyState delta = theirs.delta_for(we_saw);
   if (!ours.open().receive({delta, they_saw, we_saw}, {a, {3}}, {})) {
     ours.open().receive({theirs.state, they_saw, we_saw}, {a, {3}}, {});
   }
   return ours.view({}).read("n").sum == Amount(1) ? "" : "the deleted increment is counted";
+}
+
+// A sync stages a renewal. The key then expires here, with a field that the renewal has not seen.
+inline std::string expiry_follows_reserved_renewal() {
+  const Actor a{{1}, 1}, b{{2}, 1};
+  const KeyClock late{.now = 20, .earliest = 20};
+  MemoryKey ours;
+  KeyCommand(ours.open(), {{1}, {a, {1}}}).put("old", "v");
+  KeyCommand(ours.open(), {{2}, {a, {2}}}).renew(10);
+  MemoryKey theirs = ours;
+  KeyCommand(theirs.open(), {{3}, {b, {1}}}).renew(100);
+  KeyCommand(ours.open(), {{4}, {a, {3}}}).put("unseen", "v");
+
+  const VersionVector they_saw = vector_of({{a, {2}}, {b, {1}}});
+  const KeyState delta = theirs.delta_for(vector_of({{a, {3}}}));
+  ours.open().reserve_values({delta, they_saw, vector_of({{a, {3}}})});
+  ours.open().settle({a, {4}}, late);
+  ReplicatedKey::Sweep sweep;
+  ours.open().free_values(sweep);
+  if (ours.state.cells.get("unseen").reg.value) return "a needless value is kept";
+  MemoryKey released = ours;
+  released.open().release();
+  released.open().free_values(sweep);
+  if (released.state.cells.get("old").reg.value) return "a released value is kept";
+  ours.open().merge({delta, they_saw, vector_of({{a, {4}}})}, {a, {5}}, late);
+  return ours.state.cells.get("old").reg.value == "v" ? "" : "the renewed value is missing";
 }
 
 // Our TTL has passed. The peer has continued two counters without knowing of that TTL.
