@@ -8,6 +8,7 @@
 #include "ap/engine/engine.h"
 #include "ap/gossip/members.h"
 #include "ap/replica/books.h"
+#include "ap/replica/key_store.h"
 #include "core/api/reply_gate.h"
 #include "cp/engine/engine.h"
 #include "datatypes/expiry.h"
@@ -410,9 +411,16 @@ bool KeyspaceUsers::hides_rows(int node) {
     if (store == nullptr || rule.within) return false;
     if (store->busy()) return true;
     bool hides = false;
+    const auto is_inner = [&](const std::string& key) {
+      return is_of(key) && &rules.of(key) != &rule;
+    };
     store->rows().scan(Space::kCell, "~", {}, [&](ByteView name, ByteView cell) {
-      const std::string key = key_of_row(name);
-      hides = !ap::is_tombstone(cell) && is_of(key) && &rules.of(key) != &rule;
+      hides = !ap::is_tombstone(cell) && is_inner(key_of_row(name));
+      return !hides;
+    });
+    ap::each_stored_key(store->rows(), "~", {}, [&](const ap::StoredKey& key) {
+      hides =
+          hides || (is_inner(std::string(key.name())) && KeyView(key.head(), key.cells()).exists());
       return !hides;
     });
     return hides;

@@ -12,6 +12,7 @@
 
 #include "ap/engine/engine.h"
 #include "ap/replica/cell.h"
+#include "ap/replica/key_store.h"
 #include "tests/sim/world.h"
 
 namespace capstan::sim {
@@ -45,6 +46,13 @@ class SalvageOracle {
       if (marker != nullptr && !marker->live() && !before.vector.covers(marker->dot()) &&
           std::ranges::any_of(counter.slots(), is_restored)) {
         unsent_[node] = {marker->dot(), world_.now()};
+      }
+      return true;
+    });
+    ap::each_stored_key(engine.rows(), {}, {}, [&](const ap::StoredKey& key) {
+      const Dot repair{state.actor, key.head().writer(state.actor).repaired};
+      if (!before.vector.covers(repair) && !key.head().is_covered_by(state.vector)) {
+        unsent_[node] = {repair, world_.now()};
       }
       return true;
     });
