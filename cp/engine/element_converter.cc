@@ -21,7 +21,14 @@ void ElementConverter::tick() {
   const PagedKeys& pages = ctx_.machine.mvcc().live().pages();
   if (phase == ConversionPhase::kCopy) return copy();
   if (pages.is_started() && !pages.is_complete()) move_to_pages();
-  if (phase == ConversionPhase::kPurge) purge();
+  const Revision upgraded_at = ctx_.machine.mvcc().upgraded_at();
+  if (ctx_.machine.mvcc().sweep_state().swept <= upgraded_at) return;
+  const std::size_t rows = ctx_.config.sweep_changes;
+  if (phase == ConversionPhase::kPurge && is_purge_ready(ctx_.base)) {
+    purge([=](const BaseView& base) { return purge_element_history(base, upgraded_at, rows); });
+  } else if (has_released_rows(ctx_.table, ctx_.base)) {
+    purge([=](const BaseView& base) { return erase_released_rows(base, rows); });
+  }
 }
 
 std::size_t ElementConverter::rows_per_step() const {
@@ -38,29 +45,38 @@ void ElementConverter::move_to_pages() {
   }
   log_.on_local_change();
   if (!ctx_.machine.mvcc().live().pages().is_complete()) return;
+  if (conversion_phase(ctx_.table) == ConversionPhase::kKeep) begin_purge(ctx_.table);
   log_.request_checkpoint();
   trace(Level::kInfo, "collections_converted",
         ctx_.config.name + " has converted its collections to cluster version 5");
 }
 
-// The paced checkpoints that are under way take less than this share of the store.
-bool ElementConverter::has_room_to_copy() {
-  constexpr std::uint64_t kShares = 4;
-  const std::uint64_t needed = ctx_.base.bytes_live() / kShares;
-  if (ctx_.disk.usable_bytes() > needed) return true;
-  if (!std::exchange(has_warned_, true)) {
-    trace(Level::kWarn, "conversion_paused",
-          ctx_.config.name + " needs more than " + std::to_string(needed) +
-              " free bytes above --free-bytes-min to continue the conversion of its collections. "
-              "It serves them meanwhile. Add disk space.");
-  }
-  return false;
+// The copies leave room for clients, and for the move to pages.
+bool ElementConverter::has_room_to_copy() const {
+  constexpr std::uint64_t kShares = 2;
+  const std::uint64_t quota = space_.quota(), stored = ctx_.base.bytes_live();
+  return (quota == 0 || stored + ctx_.table.bytes() <= quota / 4 * 3) &&
+         ctx_.disk.usable_bytes() > stored / kShares;
 }
 
 void ElementConverter::copy() {
-  const std::uint64_t quota = space_.quota();
-  const bool near_quota = quota != 0 && ctx_.base.bytes_live() + ctx_.table.bytes() > quota / 4 * 3;
-  if (near_quota || !has_room_to_copy()) return;
+  const bool has_room = has_room_to_copy();
+  if (!has_room && !ctx_.machine.mvcc().uses_pages()) {
+    if (std::exchange(has_warned_, true)) return;
+    return trace(
+        Level::kWarn, "conversion_paused",
+        ctx_.config.name +
+            " lacks the disk space or quota to convert its collections at "
+            "cluster version 4. It serves them meanwhile. Cluster version 5 needs less space.");
+  }
+  if (!has_room && keep_element_values(ctx_.table)) {
+    log_.on_local_change();
+    return trace(Level::kInfo, "values_kept",
+                 ctx_.config.name +
+                     " lacks the disk space or quota to copy the values of its "
+                     "collections, so it converts them in place");
+  }
+  if (!ctx_.disk.writes_allowed()) return;
   rests_until_ = 0;
   if (ctx_.table.bytes() > ctx_.config.checkpoint_table_bytes) return;
   if (!pace_.run([this] { copy_element_values(ctx_.table, rows_per_step()); })) {
@@ -73,17 +89,11 @@ void ElementConverter::copy() {
         ctx_.config.name + " has converted its collections and TTLs to cluster version 4");
 }
 
-void ElementConverter::purge() {
+void ElementConverter::purge(Amendment step) {
   constexpr Micros kRestPerStepTime = 3;
-  const Revision upgraded_at = ctx_.machine.mvcc().upgraded_at();
-  if (ctx_.machine.mvcc().sweep_state().swept <= upgraded_at) return;
-  if (!is_purge_ready(ctx_.base)) return;
   CAPSTAN_ASSERT(!purging_ && !ctx_.installing);
   purging_ = true;
-  const auto step = [upgraded_at, rows = ctx_.config.sweep_changes](const BaseView& base) {
-    return purge_element_history(base, upgraded_at, rows);
-  };
-  ctx_.disk.amend(step, ctx_.guard([this, begun = ctx_.now.monotonic] {
+  ctx_.disk.amend(std::move(step), ctx_.guard([this, begun = ctx_.now.monotonic] {
     purging_ = false;
     rests_until_ = ctx_.now.monotonic + kRestPerStepTime * ctx_.since(begun);
   }));

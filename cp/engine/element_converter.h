@@ -2,9 +2,9 @@
 // values first leave the history (cp/state/element_conversion.h). The elements then move to pages
 // (cp/state/pages/collections.h).
 //
-// Both steps pause on a full disk. Copying takes space until the next compaction, so it also pauses
-// near the quota, and before it takes the disk space that clients need. Requests are served in
-// every phase.
+// Both steps pause on a full disk. Copying takes space until the next compaction, so it stops near
+// the quota, and before it takes the disk space that clients need. The other values then stay in
+// the history. Below cluster version 5 it pauses instead. Requests are served in every phase.
 //
 // Invariant: at most one purge step is on the disk thread, and none starts during an install.
 #pragma once
@@ -27,10 +27,10 @@ class ElementConverter {
 
  private:
   std::size_t rows_per_step() const;
-  bool has_room_to_copy();
+  bool has_room_to_copy() const;
   void copy();
   void move_to_pages();
-  void purge();
+  void purge(Amendment step);
 
   const Context& ctx_;
   const SpaceMonitor& space_;

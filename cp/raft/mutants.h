@@ -121,6 +121,8 @@ enum class Mutant {
   kBoundarySkipsRow = 159,           // the conversion to pages resumes one row too far
   kPartKeepsRevision = 160,          // WATCH misses a write to a half-converted collection
   kPartCountedAsCollection = 161,    // a half-converted collection is counted twice, or not at all
+  kKeptValuePurged = 162,            // the purge erases a history row that a page refers to
+  kReleasedRowStays = 163,           // such a row outlasts its element
 };
 
 struct Mutants {

@@ -1,10 +1,14 @@
 #include "cp/state/element_conversion.h"
 
+#include <algorithm>
+#include <iterator>
 #include <optional>
 #include <string>
 #include <utility>
 
+#include "core/storage/read_only_base.h"
 #include "core/util/check.h"
+#include "core/util/concat.h"
 #include "cp/raft/mutants.h"
 #include "cp/state/live_rows.h"
 #include "datatypes/element.h"
@@ -13,7 +17,8 @@
 namespace capstan::cp {
 namespace {
 
-constexpr ByteView kConversionKey = "cp/conversion";
+constexpr ByteView kConversionKey = "cp/conversion", kKeptKey = "cp/kept";
+constexpr ByteView kReleasedRows = "r", kReleasedRowsEnd = "s";
 constexpr std::size_t kCopiedBytesPerStep = 256 << 10, kPurgedBytesPerStep = 16 << 20;
 
 std::string conversion_row(ConversionPhase phase, ByteView next) {
@@ -22,6 +27,12 @@ std::string conversion_row(ConversionPhase phase, ByteView next) {
 
 ConversionPhase phase_in(ByteView row) {
   return row.empty() ? ConversionPhase::kDone : static_cast<ConversionPhase>(row.front());
+}
+
+bool refers_to(const LiveRows& live, ByteView element, Place place) {
+  if (!live.pages().holds(element) || Mutants::on(Mutant::kKeptValuePurged)) return false;
+  const std::optional<NowRow> row = live.pages().open(element).find(element);
+  return row && row->has_history && row->tip.at == place;
 }
 
 }  // namespace
@@ -73,6 +84,47 @@ void copy_element_values(Table& table, std::size_t rows_max) {
   table.put(Space::kMeta, kConversionKey, after);
 }
 
+bool keep_element_values(Table& table) {
+  const std::string progress = table.get(Space::kMeta, kConversionKey).value_or("");
+  CAPSTAN_ASSERT(phase_in(progress) == ConversionPhase::kCopy);
+  if (!can_be_paged(ByteView(progress).substr(1))) return false;
+  table.put(Space::kMeta, kConversionKey, conversion_row(ConversionPhase::kKeep, {}));
+  table.put(Space::kMeta, kKeptKey, {});
+  return true;
+}
+
+void begin_purge(Table& table) {
+  CAPSTAN_ASSERT(conversion_phase(table) == ConversionPhase::kKeep);
+  table.put(Space::kMeta, kConversionKey, conversion_row(ConversionPhase::kPurge, {}));
+}
+
+void release_history_row(Table& table, Place place) {
+  if (Mutants::on(Mutant::kReleasedRowStays)) return;
+  table.put(Space::kOrder, concat(kReleasedRows, history_key(place)), {});
+}
+
+// A scan of the table would sort its memtable. A request for a damaged row reports the error.
+bool has_released_rows(const Table& table, const Base& base) {
+  bool has_any = false;
+  return table.get(Space::kMeta, kKeptKey) &&
+         base.scan(Space::kOrder, kReleasedRows, kReleasedRowsEnd,
+                   [&](ByteView, ByteView) { return !(has_any = true); }) &&
+         has_any;
+}
+
+Result<std::vector<Change>> erase_released_rows(const BaseView& base, std::size_t rows_max) {
+  std::vector<Change> changes, markers;
+  const Status scanned = base.scan(Space::kOrder, kReleasedRows, [&](ByteView key, ByteView) {
+    if (key >= kReleasedRowsEnd || markers.size() == rows_max) return false;
+    changes.push_back({Space::kHistory, std::string(key.substr(kReleasedRows.size())), {}});
+    markers.push_back({Space::kOrder, std::string(key), {}});
+    return true;
+  });
+  if (!scanned) return std::unexpected(scanned.error());
+  std::ranges::move(markers, std::back_inserter(changes));
+  return changes;
+}
+
 bool is_purge_ready(const Base& base) {
   const auto row = base.get(Space::kMeta, kConversionKey).value_or(std::nullopt);
   return row && phase_in(*row) == ConversionPhase::kPurge;
@@ -89,6 +141,7 @@ Result<std::vector<Change>> purge_element_history(const BaseView& base, Revision
   std::vector<Change> changes;
   if (phase_in(progress) != ConversionPhase::kPurge) return changes;
   changes.push_back({Space::kMeta, std::string(kConversionKey), std::nullopt});
+  std::vector<std::pair<Place, std::string>> candidates;  // the name is empty for a copied value
   std::size_t rows = 0, bytes = 0;
   const auto visit = [&](ByteView key, ByteView row) {
     if (read_history_key(key).revision > upgraded_at.value) return false;
@@ -97,12 +150,22 @@ Result<std::vector<Change>> purge_element_history(const BaseView& base, Revision
       return false;
     }
     bytes += row.size();
-    if (is_element(decode_change(row).key)) {
-      changes.push_back({Space::kHistory, std::string(key), std::nullopt});
+    if (const ChangeView change = decode_change(row); is_element(change.key)) {
+      candidates.emplace_back(read_history_key(key),
+                              change.value.size() > kCopiedValueBytes ? change.key : ByteView());
     }
     return true;
   };
   scanned = base.scan(Space::kHistory, ByteView(progress).substr(1), visit);
+  if (!scanned) return std::unexpected(scanned.error());
+  const ViewedBase viewed(base);
+  Table table(viewed, [&scanned](const Error& error) { scanned = std::unexpected(error); });
+  LiveRows live(table);
+  if (table.get(Space::kMeta, kKeptKey)) live.pages().load();  // else no page needs a look
+  for (const auto& [place, name] : candidates) {
+    if (!name.empty() && refers_to(live, name, place)) continue;
+    changes.push_back({Space::kHistory, history_key(place), std::nullopt});
+  }
   if (!scanned) return std::unexpected(scanned.error());
   return changes;
 }

@@ -5,14 +5,10 @@
 
 #include "core/util/check.h"
 #include "core/util/sliced_task.h"
+#include "cp/state/element_conversion.h"
 #include "datatypes/element.h"
 
 namespace capstan::cp {
-namespace {
-
-bool has_large_value(const NowRow& row) { return !row.has_history && !row.value; }
-
-}  // namespace
 
 // A suspended job would lose the row, so the work is counted first.
 std::optional<NowRow> LiveRows::find_paged(ByteView name) const {
@@ -119,6 +115,7 @@ PagedKey::Replaced LiveRows::set_paged(ByteView name, std::optional<ByteView> va
   } else if (replaced.was_large) {
     table_.erase(Space::kOrder, large_value_key(name));
   }
+  if (replaced.history_row) release_history_row(table_, replaced.history_row);
   return replaced;
 }
 

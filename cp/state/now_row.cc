@@ -42,6 +42,12 @@ NowRow element_row(Revision created, Revision modified, ByteView value) {
 }
 
 void put_element_row(std::string& out, const NowRow& row) {
+  if (row.has_history) {
+    put_value_size(out, row.value_size.value_or(0));
+    put_head(out, row.head);
+    out += step_from({}, row.tip.at).tip;
+    return;
+  }
   put_u8(out, 0);
   put_varint(out, 2 * row.value_size.value_or(0) + 1);
   put_varint(out, row.head.create);

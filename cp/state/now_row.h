@@ -33,6 +33,8 @@ struct NowRow {
   std::optional<ByteView> value;  // if the row holds it
 };
 
+inline bool has_large_value(const NowRow& row) { return !row.has_history && !row.value; }
+
 NowRow parse_now(ByteView bytes);
 // Appends the optional beginning of a key's row.
 void put_value_size(std::string& out, std::size_t size);

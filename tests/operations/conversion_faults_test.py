@@ -16,8 +16,8 @@ from cluster import (CALL_ERRORS, MODES, NEWEST_VERSION, assert_equal, cluster_c
                      copy_directory, eventually_equal, free_port, main, wait_until)
 from fixture_cluster import unpack, wait_for_newest_version
 from lossy_disk import LossyDisk
-from old_release import RELEASES, V0_1, V0_4, hold
-from small_volume import VOLUME_BYTES, enlarge, fill, small_volume
+from old_release import RELEASES, V0_1, V0_3, V0_4, hold
+from small_volume import VOLUME_BYTES, fill, small_volume
 
 FLAGS = ["--wal-segment-bytes=1MiB", "--free-bytes-min=4MiB"]
 BATCH = 20  # elements
@@ -169,7 +169,25 @@ def conversion_outlasts_power_loss(cluster, _mode, release):
     assert any(has_torn_both() for _ in range(20)), f"only these files have lost sectors: {torn}"
 
 
-@cluster_case(MODES, RELEASES, [8, 900], all_placements=True, size=1, start=False,
+def compact_and_delete(cluster, collections):
+    """Values that have stayed in the history must outlast a compaction, but not their keys."""
+    node, = cluster.nodes
+
+    def live_bytes():
+        node.redis("SET", "d/load/new", "v")  # an unchanged store takes no checkpoint
+        checkpoint(node)
+        return node.metrics()["capstan_base_live_bytes"]
+
+    before = live_bytes()
+    node.cli("compact", str(node.status()["revision"]))
+    wait_until(lambda: live_bytes() < before, "the purge")
+    cluster.crash_and_restart()
+    collections.verify(node)
+    node.pipeline(("DEL", key) for key in node.redis("KEYS", "d/load/*"))
+    wait_until(lambda: live_bytes() < before / 10, "the space of the deleted keys")
+
+
+@cluster_case(MODES, RELEASES, [8, 100, 900, 3000], all_placements=True, size=1, start=False,
               sample=lambda mode, release, value_bytes: value_bytes == 900
               and (release is V0_4 or (release is V0_1 and mode == "cp")))
 def conversion_on_a_disk_with_30_percent_free(cluster, mode, release, value_bytes):
@@ -189,17 +207,18 @@ def conversion_on_a_disk_with_30_percent_free(cluster, mode, release, value_byte
         assert_equal(node.status()["cluster_version"], oldest_version(release))
         cluster.stop()
         fill(volume, leave=min(free_bytes(), VOLUME_BYTES * 3 // 10))
-        node.flags = FLAGS
-        if mode == "cp" and release.cluster_version < 4 and value_bytes > 100:
-            # The history keeps a copy of these values (docs/upgrade.md).
+        if mode == "cp" and release is V0_3 and value_bytes > 100:
+            node.flags = [*FLAGS, *hold(4)]
             cluster.start()
             wait_until(lambda: "conversion_paused" in node.log(), "the pause")
             collections.add(node, 10)
             checkpoint(node)
-            collections.verify(node)
-            assert "no_space" not in node.log(since_start=True)
-            enlarge(node, 4)
+            cluster.stop()
+        node.flags = FLAGS
         finish_conversion(cluster, model, collections)
+        assert "no_space" not in node.log()
+        if mode == "cp":
+            compact_and_delete(cluster, collections)
 
 
 main(jobs=2)

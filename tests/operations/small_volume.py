@@ -33,8 +33,3 @@ def fill(volume, leave=0):
         except OSError as error:
             assert_equal(error.errno, errno.ENOSPC)
         file.truncate(file.tell() - leave)
-
-
-def enlarge(node, factor):
-    subprocess.run([*node.prefix, "mount", "-o", f"remount,size={factor * VOLUME_BYTES}",
-                    node.data], check=True)

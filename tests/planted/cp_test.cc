@@ -193,6 +193,8 @@ TEST_CASE("mutants: broken rules of pages and of the conversion to them are caug
   check_caught(kBoundarySkipsRow, conversion_keeps_every_member);
   check_caught(kPartKeepsRevision, watch_sees_the_last_write_to_pages);
   check_caught(kPartCountedAsCollection, half_converted_set_counts_once);
+  check_caught(kKeptValuePurged, kept_values_follow_their_fields);
+  check_caught(kReleasedRowStays, kept_values_follow_their_fields);
 }
 
 TEST_CASE("mutants: a snapshot that drops acknowledged entries is caught") {

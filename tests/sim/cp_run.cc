@@ -5,6 +5,7 @@
 #include <set>
 
 #include "cp/state/element_conversion.h"
+#include "cp/state/live_rows.h"
 #include "datatypes/element.h"
 #include "lab/check/linearizable.h"
 #include "tests/sim/backups.h"
@@ -370,6 +371,13 @@ class CpRun {
     return mvcc.upgraded_at() && mvcc.facts().compacted > mvcc.upgraded_at();
   }
 
+  static bool has_released_rows(const cp::Mvcc& mvcc) {
+    bool has_any = false;
+    mvcc.table().scan(Space::kOrder, "r", "s",
+                      [&](ByteView, ByteView) { return !(has_any = true); });
+    return has_any;
+  }
+
   // What a compaction frees goes by itself, everywhere, and nothing else does.
   void check_swept() {
     if (world().failed()) return;
@@ -378,7 +386,7 @@ class CpRun {
         const cp::Mvcc& mvcc = engine(node).mvcc();
         if (mvcc.sweep_state().swept != mvcc.facts().compacted) return false;
         const bool converts = cp::conversion_phase(mvcc.table()) != cp::ConversionPhase::kDone;
-        if (converts && purges_elements(mvcc)) return false;
+        if ((converts || has_released_rows(mvcc)) && purges_elements(mvcc)) return false;
       }
       return true;
     });
@@ -401,6 +409,10 @@ class CpRun {
           if (!is_element(name) || !purges_elements(mvcc)) want.insert(changed);
         }
       }
+      mvcc.live().each(cp::kFirstPagedName, {}, [&](ByteView, const cp::NowRow& row) {
+        if (row.has_history) want.insert(row.tip.at.revision);  // see ConversionPhase::kKeep
+        return true;
+      });
       want.insert(truth_.logged().lower_bound(compacted),
                   truth_.logged().upper_bound(mvcc.facts().revision.value));
       mvcc.changes({1}, mvcc.facts().revision, [&](cp::Place place, const cp::ChangeView&) {

@@ -9,6 +9,7 @@
 #include "core/util/concat.h"
 #include "core/util/sliced_task.h"
 #include "cp/raft/mutants.h"
+#include "cp/state/element_conversion.h"
 #include "cp/state/pages/row_order.h"
 #include "datatypes/data_elements.h"
 #include "datatypes/legacy/rank_index.h"
@@ -186,7 +187,7 @@ void Collections::set_revision(ByteView collection, Revision revision) {
   if (in_rows(collection) > 0) element_changed(table_, collection, "", "", revision);
 }
 
-// A large value stays in its row.
+// A value that has a row of its own stays there, unless it is very small.
 void Collections::move_rows_to_pages(std::size_t rows_max) {
   constexpr std::size_t kMovedBytesMax = 256 << 10;
   CAPSTAN_ASSERT(pages_.is_started() && !pages_.is_complete() && rows_max > 0);
@@ -201,7 +202,17 @@ void Collections::move_rows_to_pages(std::size_t rows_max) {
       return false;
     }
     bytes += name.size() + row.size();
-    rows.emplace_back(name, row);
+    std::string& stored = rows.emplace_back(name, row).second;
+    if (NowRow old = parse_now(row); old.has_history) {
+      const std::string value = live_.value_of(name, old);
+      bytes += value.size();
+      old.value_size = value.size();
+      if (value.size() <= kCopiedValueBytes) {
+        old = element_row({old.head.create}, {old.tip.at.revision}, value);
+      }
+      stored.clear();
+      put_element_row(stored, old);
+    }
     return true;
   });
   pages_.set_boundary(next);

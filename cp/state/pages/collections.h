@@ -46,7 +46,7 @@ class Collections final : public CollectionIndex {
   // The collection must not be empty.
   void set_revision(ByteView collection, Revision revision);
 
-  // One step of the conversion, between two commands. No element may still have a history.
+  // One step of the conversion, between two commands. It follows ConversionPhase::kCopy.
   void move_rows_to_pages(std::size_t rows_max);
 
  private:

@@ -8,8 +8,9 @@
 // The suffix of a collection is its generation and type (datatypes/element.h). The entries are:
 //
 //   suffix, element                          s create revision minus the base revision,
-//                                            v twice the revisions since then, plus 1 for a large
-//                                            value, then v its size or else rest value
+//                                            v twice the revisions since then, plus 1 for a value
+//                                            in another row, then v its size or else rest value,
+//                                            [that row is in the history: v its sub]
 //   "~", suffix, sortable score, member      Empty
 #include "cp/state/pages/paged_key.h"
 
@@ -105,17 +106,23 @@ NowRow PagedKey::decode(ByteView entry) const {
   const std::uint64_t tagged = in.varint();
   row.tip.at.revision = row.head.create + tagged / 2;
   row.value_size = tagged % 2 == 1 ? in.varint() : row.value.emplace(in.raw(in.left())).size();
+  if (in.left() > 0) {
+    row.has_history = true;
+    row.tip.at.sub = in.varint();
+  }
   CAPSTAN_ASSERT(in.done());
   table_.add_work(kEntryWork + entry.size());
   return row;
 }
 
 ByteView PagedKey::encode(const NowRow& row, Revision created) {
-  CAPSTAN_ASSERT(!row.has_history && row.value_size && row.tip.at.revision >= created.value);
+  CAPSTAN_ASSERT(!(row.has_history && row.value) && row.value_size &&
+                 row.tip.at.revision >= created.value);
   buffer_.clear();
   put_varint(buffer_, zigzag(static_cast<std::int64_t>(created.value - head_.base_revision)));
   put_varint(buffer_, 2 * (row.tip.at.revision - created.value) + (row.value ? 0 : 1));
   row.value ? void(buffer_.append(*row.value)) : put_varint(buffer_, row.value_size.value_or(0));
+  if (row.has_history) put_varint(buffer_, row.tip.at.sub);
   return buffer_;
 }
 
@@ -183,7 +190,9 @@ void PagedKey::walk(ByteView collection, std::size_t skip, bool backwards,
 bool PagedKey::prefetch(ByteView name, const PageTree::LoadRow& load) const {
   if (!tree_.prefetch(suffix_of(name), load)) return false;
   const std::optional<NowRow> row = find(name);
-  return !row || row->value || load(Space::kOrder, large_value_key(name));
+  if (!row || row->value) return true;
+  return row->has_history ? load(Space::kHistory, history_key(row->tip.at))
+                          : load(Space::kOrder, large_value_key(name));
 }
 
 bool PagedKey::prefetch_ends(const Collection& collection, const PageTree::LoadRow& load) const {
@@ -206,7 +215,9 @@ PagedKey::Replaced PagedKey::set(ByteView name, const NowRow* row, Revision revi
   if (!old && row == nullptr) return {};
   is_changed_ = true;
   if (head_.collections.empty()) head_.base_revision = revision.value;
-  Replaced replaced{old.has_value(), old && !old->value, {(old ? *old : *row).head.create}};
+  Replaced replaced{
+      old.has_value(), old && has_large_value(*old), {(old ? *old : *row).head.create}};
+  if (old && old->has_history) replaced.history_row = old->tip.at;
   std::optional<double> old_score, new_score;
   if (old && is_sorted_set(suffix)) old_score = score_in(*old);
   if (row != nullptr && is_sorted_set(suffix)) new_score = score_in(*row);

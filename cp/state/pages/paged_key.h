@@ -5,7 +5,7 @@
 // scores. Elements and collections have the names of datatypes/element.h.
 //
 // A value above kInlineValueBytesMax stays in a row of its own (cp/state/now_row.h), which the
-// caller writes.
+// caller writes. A converted value can also stay in the history (cp/state/element_conversion.h).
 //
 // Invariants:
 //   K1  A listed collection is not empty, and its size is exact.
@@ -56,6 +56,7 @@ class PagedKey {
     bool existed = false, was_large = false;
     Revision created = {};
     std::uint64_t collection_size = 0;
+    Place history_row = {};  // if that had its value
   };
   // The views are valid during the call. Returns false to stop.
   using ElementVisitor = std::function<bool(ByteView name, const NowRow& row)>;

@@ -44,22 +44,11 @@ LayoutStore::Words any_layout_command(Rng& rng) {
 }
 
 void do_background_work(LayoutStore& store, Rng& rng) {
-  const Mvcc& mvcc = store.machine.mvcc();
   if (conversion_phase(store.table) == ConversionPhase::kCopy) {
     copy_element_values(store.table, 1 + rng.below(rng.chance(0.9) ? 2 : 500));
   }
   RankIndexBuilder(store.table, Space::kNow).step(ClusterVersion::k4);
-  if (rng.chance(0.7)) return;
-  store.restart();
-  if (mvcc.sweep_state().swept < mvcc.facts().compacted) {
-    store.machine.begin_sweep(mvcc.facts().compacted);
-  }
-  while (mvcc.sweep_state().under_way()) {
-    store.machine.swept(sweep_slice(store.base, mvcc.sweep_state(), {}));
-  }
-  if (mvcc.sweep_state().swept <= mvcc.upgraded_at()) return;
-  REQUIRE(store.base.amend(
-      [&](const BaseView& base) { return purge_element_history(base, mvcc.upgraded_at(), 50); }));
+  if (!rng.chance(0.7)) store.purge(50);
 }
 
 }  // namespace

@@ -8,6 +8,7 @@
 
 #include "core/util/check.h"
 #include "cp/state/element_conversion.h"
+#include "cp/state/live_rows.h"
 #include "cp/state/now_row.h"
 #include "datatypes/element.h"
 #include "tests/cp/state/machine_store.h"
@@ -61,6 +62,26 @@ struct LayoutStore : MachineStore {
     CAPSTAN_ASSERT(committed.has_value());
     table.reset();
     machine.load();
+  }
+  void compact() { run(CompactRequest{static_cast<std::int64_t>(machine.revision().value)}); }
+  // Finishes the sweep, and does one step of the purge if that is due.
+  void purge(std::size_t rows) {
+    const Mvcc& mvcc = machine.mvcc();
+    restart();
+    if (mvcc.sweep_state().swept < mvcc.facts().compacted)
+      machine.begin_sweep(mvcc.facts().compacted);
+    while (mvcc.sweep_state().under_way()) machine.swept(sweep_slice(base, mvcc.sweep_state(), {}));
+    if (!mvcc.upgraded_at() || mvcc.sweep_state().swept <= mvcc.upgraded_at()) return;
+    if (conversion_phase(table) == ConversionPhase::kKeep && mvcc.live().pages().is_complete()) {
+      begin_purge(table);
+      restart();
+    }
+    const Status amended = base.amend([&](const BaseView& view) {
+      return purge_element_history(view, mvcc.upgraded_at(), rows);
+    });
+    const Status erased =
+        base.amend([&](const BaseView& view) { return erase_released_rows(view, rows); });
+    CAPSTAN_ASSERT(amended.has_value() && erased.has_value());
   }
   std::size_t bytes(Space space) const {
     std::size_t sum = 0;

@@ -50,8 +50,10 @@ class LayoutTwins {
  public:
   using Words = LayoutStore::Words;
 
-  explicit LayoutTwins(std::uint64_t seed) : rng_(seed), seed_(seed) {
-    for (LayoutStore& store : stores) store.upgrade();
+  // With `from_history`, the first steps run before cluster version 4.
+  explicit LayoutTwins(std::uint64_t seed, bool from_history = false)
+      : rng_(seed), seed_(seed), from_history_(from_history) {
+    if (!from_history) std::ranges::for_each(stores, &LayoutStore::upgrade);
     stores[2].machine.set_page_bytes(std::array{1UZ, 100UZ, 300UZ}[seed % 3]);
   }
 
@@ -60,7 +62,8 @@ class LayoutTwins {
     for (int step = 0; step < steps; ++step) {
       for (LayoutStore& store : stores) {
         const bool stays_old = &store == stores.data() && seed_ % 3 != 2;
-        if (step == steps / 5 && !stays_old) store.upgrade_to_pages();
+        if (step == steps / 5) stays_old ? store.upgrade() : store.upgrade_to_pages();
+        if (from_history_ && step % (steps / 8) == 0 && step > steps / 3) store.compact();
         store.set_time(1'000 + step);
       }
       const Revision before = stores[0].machine.revision();
@@ -81,6 +84,7 @@ class LayoutTwins {
   // The model, a store that never converts, one that converts slowly, and one that does so at once.
   std::array<LayoutStore, 4> stores;
   std::size_t refusals = 0;
+  std::size_t kept_values = 0;  // that the pages of the last store refer to, summed over the steps
   std::set<std::string> succeeded;  // names of commands
 
  private:
@@ -160,9 +164,24 @@ class LayoutTwins {
   void convert_some(int step) {
     const auto converts = [](const LayoutStore& store) {
       const cp::PagedKeys& pages = store.machine.mvcc().live().pages();
-      return pages.is_started() && !pages.is_complete();
+      return pages.is_started() && !pages.is_complete() &&
+             cp::conversion_phase(store.table) != cp::ConversionPhase::kCopy;
     };
+    for (LayoutStore& store : stores | std::views::drop(2)) {
+      if (cp::conversion_phase(store.table) != cp::ConversionPhase::kCopy) continue;
+      cp::copy_element_values(store.table, 1 + rng_.below(5));
+      const bool copies = cp::conversion_phase(store.table) == cp::ConversionPhase::kCopy;
+      if (copies && rng_.chance(0.3)) cp::keep_element_values(store.table);
+    }
+    if (from_history_ && step % 11 == 0) stores[2 + step % 2].purge(1 + rng_.below(300));
     while (converts(stores[3])) stores[3].machine.move_rows_to_pages(100);
+    if (const cp::LiveRows& live = stores[3].machine.mvcc().live();
+        from_history_ && live.pages().is_complete()) {
+      live.each(cp::kFirstPagedName, {}, [this](ByteView, const cp::NowRow& row) {
+        kept_values += row.has_history ? 1 : 0;
+        return true;
+      });
+    }
     if (converts(stores[2]) && rng_.chance(0.3)) {
       stores[2].machine.move_rows_to_pages(1 + rng_.below(rng_.chance(0.95) ? 3 : 300));
     }
@@ -200,6 +219,7 @@ class LayoutTwins {
 
   Rng rng_;
   std::uint64_t seed_;
+  bool from_history_;
   std::size_t usual_key_ = 0;  // of the last form
   bool is_bulk_ = false;
   std::uint64_t sequence_ = 0;
@@ -219,6 +239,37 @@ inline bool conversion_keeps_every_member() {
   LayoutStore store;
   convert_half(store);
   return flattened(store.call({"smembers", "k"})) == "[a,b,c,";
+}
+
+// The history must have exactly the rows that the fields of a hash refer to.
+inline bool kept_values_follow_their_fields() {
+  LayoutStore store;
+  const std::string value(cp::kCopiedValueBytes + 1, 'v');
+  const auto kept = [&store] {
+    std::size_t rows = 0;
+    store.machine.mvcc().changes({1}, store.machine.revision(), [&](cp::Place, const auto& change) {
+      rows += is_element(change.key) ? 1 : 0;
+      return true;
+    });
+    return rows;
+  };
+  store.call({"hset", "k", "a", "copied", "b", "old", "c", value, "d", value, "e", value});
+  store.call({"hset", "k", "b", value, "f", value, "small", "v"});
+  store.upgrade_to_pages();
+  cp::copy_element_values(store.table, 1);
+  if (!cp::keep_element_values(store.table)) return false;
+  store.call({"hset", "k", "c", "a row"});
+  store.machine.move_rows_to_pages(100);
+  store.call({"hset", "k", "d", "before the purge"});
+  store.compact();
+  store.purge(100);
+  if (kept() != 3 || flattened(store.call({"hget", "k", "b"})) != value) return false;
+  store.call({"hset", "k", "e", value});
+  store.purge(100);
+  if (kept() != 2) return false;
+  store.call({"del", "k"});
+  store.purge(100);
+  return kept() == 0;
 }
 
 inline bool watch_sees_the_last_write_to_pages() {

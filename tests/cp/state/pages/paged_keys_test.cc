@@ -47,6 +47,18 @@ TEST_CASE("paged keys: replies, revisions, limits and totals do not depend on th
   }
 }
 
+TEST_CASE("paged keys: nothing depends on whether a converted value stays in the history") {
+  CHECK(kept_values_follow_their_fields());
+  std::size_t kept = 0;
+  for (std::uint64_t seed = 0; seed < 6; ++seed) {
+    CAPTURE(seed);
+    LayoutTwins twins(seed, true);
+    CHECK(twins.run(800) == "");
+    kept += twins.kept_values;
+  }
+  CHECK(kept > 1000);
+}
+
 TEST_CASE("paged keys: a small collection is one row, and a deleted one leaves none") {
   for (const char* command : {"hset", "zadd", "sadd", "rpush", "pfadd"}) {
     CAPTURE(command);
