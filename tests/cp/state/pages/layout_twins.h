@@ -173,7 +173,7 @@ class LayoutTwins {
       const bool copies = cp::conversion_phase(store.table) == cp::ConversionPhase::kCopy;
       if (copies && rng_.chance(0.3)) cp::keep_element_values(store.table);
     }
-    if (from_history_ && step % 11 == 0) stores[2 + step % 2].purge(1 + rng_.below(300));
+    if (from_history_ && step % 11 == 0) stores[step % 2 == 0 ? 2 : 3].purge(1 + rng_.below(300));
     while (converts(stores[3])) stores[3].machine.move_rows_to_pages(100);
     if (const cp::LiveRows& live = stores[3].machine.mvcc().live();
         from_history_ && live.pages().is_complete()) {
