@@ -122,7 +122,7 @@ TEST_CASE("mutants: every broken rule of an engine that stores keys is caught") 
       {&hidden_register_hides_key, ap::test::import_follows_collected_delete},
       {&new_head_unannounced, ap::test::heal_is_announced},
       {&orphaned_stage_kept, ap::test::source_of_sync_is_lost},
-      {&reservation_kept, ap::test::source_of_sync_is_lost},
+      {&reservation_kept, ap::test::source_of_sync_is_away},
       {&stage_stops_freeing, ap::test::source_of_sync_is_away},
       {&interrupted_sync_delays_expiry, ap::test::source_of_sync_is_away},
       {&released_while_staged, ap::test::source_of_sync_is_away},

@@ -163,7 +163,8 @@ inline std::string source_of_sync_is_away() {
     const std::string value = redis(world, 2, i % 2 ? "hget h" + number + " f" : "get r" + number);
     if (value.size() != kRenewedValueBytes) return "a renewed key reads " + value;
   }
-  return "";
+  world.run(10 * kSecondTicks);
+  return world.status(2).tombstones == 0 ? "" : "a reservation stays";
 }
 
 inline std::string source_of_sync_is_lost() {
