@@ -125,9 +125,9 @@ void Replica::recover(const Recovered& recovered) {
   rebuild_.load();
 
   const bool stored_keys = stores_keys();
-  WalReplay replay(
-      table_, peers_, causal_, provisional_, exposed_, rebuild_, applier_, books().log(), keys_,
-      [this] { use_keys(); }, [this] { return timestamps_.provisional_stamp(); });
+  WalReplay replay(table_, peers_, causal_, provisional_, exposed_, rebuild_, applier_,
+                   books().log(), keys_, [this] { use_keys(); },
+                   [this] { return timestamps_.provisional_stamp(); });
   journal_.set_replaying(true);
   const bool gap = replay.run(recovered);
   journal_.set_replaying(false);

@@ -42,8 +42,8 @@
 #include <utility>
 #include <vector>
 
-#include "ap/legacy/legacy.h"
 #include "ap/replica/conflict_exchange.h"
+#include "ap/legacy/legacy.h"
 #include "ap/replica/key_seeder.h"
 #include "ap/replica/key_sweeper.h"
 #include "ap/replica/rebuild.h"

@@ -28,7 +28,7 @@ namespace capstan::cp {
 
 enum class ConversionPhase : std::uint8_t { kDone = 0, kCopy = 1, kPurge = 2, kKeep = 3 };
 
-// A value up to this size always enters its page. Scores must do so.
+// A value up to this size always enters its page.
 inline constexpr std::size_t kCopiedValueBytes = 32;
 
 // Does nothing if the store has no elements.

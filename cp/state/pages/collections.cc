@@ -187,7 +187,7 @@ void Collections::set_revision(ByteView collection, Revision revision) {
   if (in_rows(collection) > 0) element_changed(table_, collection, "", "", revision);
 }
 
-// A value that has a row of its own stays there, unless it is very small.
+// A value that has a row of its own stays there, unless it is very small or a score.
 void Collections::move_rows_to_pages(std::size_t rows_max) {
   constexpr std::size_t kMovedBytesMax = 256 << 10;
   CAPSTAN_ASSERT(pages_.is_started() && !pages_.is_complete() && rows_max > 0);
@@ -207,7 +207,7 @@ void Collections::move_rows_to_pages(std::size_t rows_max) {
       const std::string value = live_.value_of(name, old);
       bytes += value.size();
       old.value_size = value.size();
-      if (value.size() <= kCopiedValueBytes) {
+      if (value.size() <= kCopiedValueBytes || has_order(name)) {
         old = element_row({old.head.create}, {old.tip.at.revision}, value);
       }
       stored.clear();
