@@ -76,7 +76,7 @@ unpack() ( # DIRECTORY PACKAGE PROGRAM
 )
 
 # Runs FETCH in an empty directory, which becomes DIRECTORY only if FETCH succeeds.
-download() ( # DIRECTORY FETCH [ARGUMENT]
+download() ( # DIRECTORY FETCH [ARGUMENT...]
   [ -e "$1" ] && return
   echo "downloading $1"
   exec >>"$log" 2>&1 9>&-
@@ -103,14 +103,25 @@ find_mirror() {
     sed -En "s/^($release|stable|oldstable) //p" | head -n 1)
 }
 
-# Unpacks the etcd of another Debian release, from the mirror of the installed release.
-fetch_etcd() { # SUITE
+# Unpacks packages of another Debian release, from the mirror of the installed release.
+fetch_from() { # SUITE PACKAGE...
   find_mirror
   echo "deb [signed-by=/usr/share/keyrings/debian-archive-keyring.gpg] $mirror $1 main" \
     >scratch/sources.list
-  set -- -o "Dir::Etc::SourceList=$PWD/scratch/sources.list" -o Dir::Etc::SourceParts=/dev/null
-  private apt-get "$@" update && private apt-get "$@" download etcd-server etcd-client &&
-    mv ./*.deb scratch/archives && unpack_archives && usr/bin/etcdutl version
+  shift
+  sources="Dir::Etc::SourceList=$PWD/scratch/sources.list" parts=Dir::Etc::SourceParts=/dev/null
+  private apt-get -o "$sources" -o "$parts" update &&
+    private apt-get -o "$sources" -o "$parts" download "$@" &&
+    mv ./*.deb scratch/archives && unpack_archives
+}
+
+fetch_etcd() { # SUITE
+  fetch_from "$1" etcd-server etcd-client && usr/bin/etcdutl version
+}
+
+# These packages contain only Ruby code, so they also run on the installed interpreter.
+fetch_sidekiq() {
+  fetch_from trixie ruby-sidekiq ruby-redis-client ruby-connection-pool
 }
 
 # Unpacks Patroni, PostgreSQL and those of their dependencies that the system lacks.
@@ -121,19 +132,25 @@ fetch_patroni() {
     patroni python3-etcd "postgresql-$major" "postgresql-client-$major" && unpack_archives
 }
 
-# Unpacks twemproxy, HAProxy and those of their dependencies that the system lacks.
-fetch_proxies() {
+# Unpacks the packages and those of their dependencies that the system lacks.
+fetch_with_dependencies() { # PACKAGE...
   private apt-get update &&
-    private apt-get install -y --download-only --reinstall --no-install-recommends \
-      nutcracker haproxy && unpack_archives
+    private apt-get install -y --download-only --reinstall --no-install-recommends "$@" &&
+    unpack_archives
 }
 
-# micromamba registers each environment under HOME, so it gets a temporary one.
-fetch_kubernetes() {
+# MediaWiki depends on a web server, which the suite replaces with the one built into PHP.
+fetch_mediawiki() {
+  private apt-get update && private apt-get download mediawiki mediawiki-classes &&
+    mv ./*.deb scratch/archives && unpack_archives
+}
+
+# Copies one program out of a conda-forge package. micromamba registers each environment under
+# HOME, so it gets a temporary one.
+fetch_conda_program() { # PACKAGE PROGRAM
   HOME=$PWD/scratch micromamba create -y --root-prefix "$PWD/scratch/root" \
-    --prefix "$PWD/scratch/env" --override-channels -c conda-forge --no-deps \
-    kubernetes-server=1.34 &&
-    cp scratch/env/bin/kube-apiserver . && ./kube-apiserver --version
+    --prefix "$PWD/scratch/env" --override-channels -c conda-forge --no-deps "$1" &&
+    cp "scratch/env/bin/$2" . && "./$2" --version
 }
 
 # The programs find their libraries by a relative path, so the environment can move.
@@ -203,11 +220,17 @@ for list; do
       install_npm_modules tests/apps/redis build/redis-apps || unavailable 'the Redis libraries'
       download build/etcd35 fetch_etcd trixie || unavailable 'etcd 3.5 from Debian 13'
       download build/patroni fetch_patroni || unavailable 'Patroni and PostgreSQL'
-      download build/proxies fetch_proxies || unavailable 'twemproxy and HAProxy'
-      if [ -e build/kubernetes ] || command -v micromamba >/dev/null; then
-        download build/kubernetes fetch_kubernetes || unavailable kube-apiserver
-      else
-        echo "The Kubernetes test will be skipped, because micromamba is not on PATH."
+      download build/proxies fetch_with_dependencies nutcracker haproxy ||
+        unavailable 'twemproxy and HAProxy'
+      download build/rspamd fetch_with_dependencies rspamd || unavailable Rspamd
+      download build/mediawiki fetch_mediawiki || unavailable MediaWiki
+      download build/sidekiq fetch_sidekiq || unavailable 'Sidekiq 7 from Debian 13'
+      if command -v micromamba >/dev/null; then
+        download build/kubernetes fetch_conda_program kubernetes-server=1.34 kube-apiserver ||
+          unavailable kube-apiserver
+        download build/gitea fetch_conda_program gitea=1.25 gitea || unavailable Gitea
+      elif ! [ -e build/kubernetes ] || ! [ -e build/gitea ]; then
+        echo "The Kubernetes and Gitea tests need micromamba, which is not on PATH."
         echo "micromamba is a single program. Follow \"Micromamba Installation\" in the Mamba"
         echo "manual, or unpack bin/micromamba from conda-forge's package of that name."
       fi
