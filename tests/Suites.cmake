@@ -253,6 +253,10 @@ foreach(name kubernetes patroni redis_libraries redis_loads redis_failover twemp
   capstan_suite(apps/${name} SECONDS 180 REALTIME 2
     COMMAND ${python} ${root}/tests/apps/${name}_test.py ${program})
 endforeach()
+foreach(name ccache gitea mediawiki rspamd sidekiq)
+  capstan_suite(apps/${name} SECONDS 60 REALTIME 2
+    COMMAND ${python} ${root}/tests/apps/${name}_test.py ${program})
+endforeach()
 capstan_suite(apps/redis_loads_large SECONDS 3300 REALTIME 2
   COMMAND ${python} ${root}/tests/apps/redis_loads_test.py ${program} /1MB /bulk /backlog)
 capstan_suite(apps/migration SECONDS 60 REALTIME 1

@@ -8,9 +8,9 @@ import re
 import shutil
 import string
 
-from programs import downloaded, run
+from programs import ROOT, downloaded, run
 from applications import Application, Browser, compared_with_redis
-from cluster import HOST, assert_equal, eventually_equal, free_port, main, wait_until
+from cluster import HOST, Skip, assert_equal, eventually_equal, free_port, main, wait_until
 
 USER, PASSWORD = "alice", "a-password-for-tests"
 REPOSITORY = f"/repos/{USER}/project"
@@ -62,6 +62,8 @@ def install(directory):
 
     That user may be unable to read the checkout, so the program is copied.
     """
+    if not (ROOT / "build/gitea").exists() and not shutil.which("micromamba"):
+        raise Skip("Gitea comes from conda-forge, and micromamba is not on PATH")
     shutil.copy(downloaded("gitea") / "gitea", directory)
     (directory / "app.ini").touch()
     if os.geteuid() != 0:
