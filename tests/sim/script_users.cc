@@ -111,12 +111,19 @@ void ScriptUsers::check_balance(const Reply& reply) {
 void ScriptUsers::verify(const std::vector<int>& members) {
   if (cluster_.world.failed() || std::ranges::none_of(calls_, &Call::acknowledged)) return;
   const auto before_read = calls_;  // a call can still be open
-  std::optional<std::string> owners;
-  for (int attempt = 0; attempt < 10 && !owners; ++attempt) {
+  // A read can wait a second for an expiry, so a retry must not discard the earlier attempts.
+  const auto read = std::make_shared<std::optional<std::string>>();
+  for (int attempt = 0; attempt < 10 && !*read; ++attempt) {
     if (attempt > 0) cluster_.wait(500 * kMillisecond);
-    const auto reply = cluster_.ask(members.front(), request(kTicketOwners, "", true), kSecond);
-    if (reply) owners = result_of(*reply);
+    const auto is_answered = std::make_shared<bool>();
+    cluster_.node(members.front())
+        .submit(request(kTicketOwners, "", true), [this, read, is_answered](const Reply& reply) {
+          *is_answered = true;
+          if (!*read) *read = result_of(reply);
+        });
+    cluster_.within(kSecond, [&] { return *is_answered || read->has_value(); });
   }
+  const std::optional<std::string>& owners = *read;
   if (!owners) return cluster_.world.fail("scripts", "the records were not read");
   for (std::size_t i = 0; i < calls_.size(); ++i) {
     const Call& call = calls_[i];
