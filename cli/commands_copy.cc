@@ -1,13 +1,16 @@
 // capstan copy-redis: copies keys between two servers that speak the Redis protocol.
-#include <array>
 #include <cstdint>
-#include <numeric>
+#include <set>
 #include <string>
+#include <utility>
 
+#include "cli/copy_audit.h"
 #include "cli/copy_database.h"
+#include "cli/copy_report.h"
+#include "cli/copy_usage.h"
 #include "cli/subcommand.h"
 #include "core/util/escape.h"
-#include "node/config/output.h"
+#include "core/util/limits.h"
 
 namespace capstan::node {
 namespace redis_copy {
@@ -15,10 +18,12 @@ namespace {
 
 constexpr Option kOptions[] = {
     {"dry-run", OptionKind::kSwitch, "", "", "",
-     "write nothing; list the keys that would not be copied"},
+     "write nothing; list the keys and commands that would fail"},
     {"verify-only", OptionKind::kSwitch, "", "", "",
      "write nothing; list the keys that are missing or different"},
     {"replace", OptionKind::kSwitch, "", "", "", "overwrite keys that differ on the target"},
+    {"allow-eviction", OptionKind::kSwitch, "", "", "",
+     "accept that a full source evicts keys during the run"},
     {"match", OptionKind::kText, "PATTERN", "*", "", "glob pattern of the keys"},
     {"source-user", OptionKind::kText, "NAME", "", "", "user on the source"},
     {"source-password", OptionKind::kText, "PASSWORD", "", "",
@@ -36,68 +41,6 @@ constexpr Option kOptions[] = {
     {"target-key", OptionKind::kText, "FILE", "", "", "private key for --target-cert"},
     {"timeout", OptionKind::kDuration, "TIME", "60s", "s", "response timeout"},
     {"quiet", OptionKind::kSwitch, "", "", "", "print no progress or summary (-q)"},
-};
-
-constexpr Micros kProgressInterval = 2 * kSecond;
-// Indexed by Verdict.
-constexpr auto kVerdictWords = std::to_array<std::string_view>(
-    {"copied", "equal", "expired", "unsupported", "different", "missing", "failed"});
-
-// Prints the problems on stdout, and the progress and the summary on stderr.
-class Report {
- public:
-  Report(net::Loop& loop, const Task& task, bool quiet) : task_(task), quiet_(quiet), timer_(loop) {
-    if (!quiet) timer_.every(kProgressInterval, [this] { print_progress(); });
-  }
-
-  void begin_database() { keys_in_database_ = 0; }
-
-  void add(const std::string& key, const KeyResult& result) {
-    const auto verdict = static_cast<std::size_t>(result.verdict);
-    ++keys_in_database_;
-    ++counts_[verdict];
-    if (result.verdict < Verdict::kUnsupported) return;
-    has_problems_ = true;
-    write_text(stdout, std::string(kVerdictWords[verdict]) + "\t" +
-                           std::to_string(task_.source.database()) + "\t" + escape_controls(key) +
-                           "\t" + escape_controls(result.reason) + "\n");
-  }
-
-  // Returns the exit code.
-  int finish() const {
-    std::string text =
-        "Keys: " + std::to_string(std::reduce(counts_.begin(), counts_.end())) + " found";
-    for (std::size_t verdict = 0; verdict < counts_.size(); ++verdict) {
-      if (counts_[verdict] == 0) continue;
-      text += ", " + std::to_string(counts_[verdict]) + " ";
-      text += static_cast<Verdict>(verdict) != Verdict::kCopied ? kVerdictWords[verdict]
-              : task_.action == Action::kDryRun                 ? "to copy"
-                                                                : "copied and verified";
-    }
-    text += task_.action == Action::kCopy ? ".\n" : ". Nothing was written.\n";
-    if (counts_[static_cast<std::size_t>(Verdict::kDifferent)] > 0) {
-      text += "To overwrite the different keys, copy with --replace.\n";
-    }
-    if (!quiet_) write_text(stderr, text);
-    return has_problems_ ? kExitNo : kExitDone;
-  }
-
- private:
-  void print_progress() const {
-    const std::int64_t total = task_.source.estimated_keys();
-    write_text(stderr, "Database " + std::to_string(task_.source.database()) + ": " +
-                           std::to_string(keys_in_database_) +
-                           (total > 0 ? " of about " + std::to_string(total) : "") + " keys, " +
-                           std::to_string(task_.source.connection().bytes_read() >> 20) +
-                           " MiB read\n");
-  }
-
-  const Task& task_;
-  bool quiet_;
-  net::Timer timer_;
-  std::array<std::uint64_t, kVerdictWords.size()> counts_{};
-  std::uint64_t keys_in_database_ = 0;
-  bool has_problems_ = false;
 };
 
 int fail_at(const Invocation& call, Server& server, const std::string& problem, int code) {
@@ -122,9 +65,7 @@ int prepare(const Invocation& call, const Task& task) {
     return call.fail("the source and the target are the same database.");
   }
   if (task.target.is_sharded()) return call.fail("the target cannot be a Redis Cluster.");
-  if (task.source.is_sharded()) {
-    write_text(stderr, "WARNING: the source is one shard of a Redis Cluster. Copy each primary.\n");
-  }
+  if (task.target.is_capstan()) task.source.reader().limit_elements(kInputLimitsMax.request_bytes);
   if (task.action == Action::kVerify) return kExitDone;
   Connection& target = task.target.connection();
   for (const ByteView name : {"MULTI", "DISCARD", "MULTI", "EXEC"}) target.send({name});
@@ -134,38 +75,115 @@ int prepare(const Invocation& call, const Task& task) {
                  kExitNotAllowed);
 }
 
-int copy_databases(const Invocation& call, const Task& task, const std::string& pattern,
-                   Report& report) {
-  const auto databases = task.source.databases();
-  if (!databases) {
+// Runs the passes over the keys, and the audits between them. Each step returns an exit code, which
+// is kExitDone if the run can continue.
+class Move {
+ public:
+  Move(const Invocation& call, const Task& task, std::string pattern, Report& report)
+      : call_(call), task_(task), pattern_(std::move(pattern)), report_(report), usage_(task) {}
+
+  int run() {
+    const Findings findings = audit_start(task_);
+    if (const int code = check_connections(); code != kExitDone) return code;
+    report_.add(findings);
+    if (report_.has_failure()) return kExitNo;
+
+    const Info source_before = task_.source.info(), target_before = task_.target.info();
+    if (const int code = pass(task_); code != kExitDone) return code;
+    if (const int code = conclude(target_before); code != kExitDone) return code;
+    const Activity source = activity_since(task_.source, source_before);
+    if (const int code = check_connections(); code != kExitDone) return code;
+    report_.add(audit_source(task_, source_before, source, is_whole(source_before)));
+    return report_.finish(source);
+  }
+
+ private:
+  bool is_whole(const Info& source) const {
+    const auto& only = task_.source.options().database;
+    return pattern_ == "*" && (!only || source.databases() == std::set{*only});
+  }
+
+  int check_connections() const {
+    Server* server = task_.failed_server();
+    if (server == nullptr) return kExitDone;
     return fail_at(
-        call, task.source,
-        "cannot list the databases; end the URL with one, such as /0: " + databases.error().context,
-        kExitNotAllowed);
+        call_, *server,
+        server->connection().failure() + "\nThe run is incomplete. Repeat the command to continue.",
+        kExitUnreachable);
   }
-  for (const std::int64_t database : *databases) {
-    report.begin_database();
-    Status scanned = task.source.select(database);
-    if (scanned) {
-      scanned =
-          copy_database(task, task.target.options().database.value_or(database), pattern,
-                        [&](const auto& key, const auto& result) { report.add(key, result); });
+
+  int pass(const Task& task) {
+    const auto databases = task.source.databases();
+    if (!databases) {
+      return fail_at(call_, task.source,
+                     "cannot list the databases; end the URL with one, such as /0: " +
+                         databases.error().context,
+                     kExitNotAllowed);
     }
-    if (Server* server = task.failed_server()) {
-      return fail_at(call, *server,
-                     server->connection().failure() +
-                         "\nThe run is incomplete. Repeat the command to continue.",
-                     kExitUnreachable);
+    const ResultSink sink = [&](const std::string& key, const KeyResult& result) {
+      report_.add(key, result);
+      if (task.action == Action::kDryRun) usage_.add_key(key);
+    };
+    for (const std::int64_t database : *databases) {
+      report_.begin_database();
+      Status scanned = task.source.select(database);
+      if (scanned) {
+        scanned =
+            copy_database(task, task.target.options().database.value_or(database), pattern_, sink);
+      }
+      if (const int code = check_connections(); code != kExitDone) return code;
+      if (!scanned) {
+        return fail_at(
+            call_, task.source,
+            "cannot scan database " + std::to_string(database) + ": " + scanned.error().context,
+            kExitNo);
+      }
     }
-    if (!scanned) {
-      return fail_at(
-          call, task.source,
-          "cannot scan database " + std::to_string(database) + ": " + scanned.error().context,
-          kExitNo);
-    }
+    return kExitDone;
   }
-  return report.finish();
-}
+
+  // Judges the target after the first pass.
+  int conclude(const Info& before) {
+    Findings findings;
+    if (task_.action == Action::kDryRun) {
+      findings = usage_.finish();
+    } else if (task_.action == Action::kVerify) {
+      const Activity activity = activity_since(task_.target, before);
+      findings = audit_target(task_, activity, activity);
+    } else {
+      Activity comparison;
+      if (const int code = compare(comparison); code != kExitDone) return code;
+      findings = audit_target(task_, activity_since(task_.target, before), comparison);
+    }
+    if (const int code = check_connections(); code != kExitDone) return code;
+    report_.add(findings);
+    return kExitDone;
+  }
+
+  // A write to the target can remove a key that the pass has already compared, so it causes one
+  // more pass. `activity` covers the last one.
+  int compare(Activity& activity) {
+    constexpr int kPassesMax = 2;
+    Task verification = task_;
+    verification.action = Action::kVerify;
+    report_.begin_comparison();
+    for (int passes = 0; passes < kPassesMax; ++passes) {
+      task_.source.read_info();  // it may have a new database
+      task_.target.read_info();
+      const Info before = task_.target.info();
+      if (const int code = pass(verification); code != kExitDone) return code;
+      activity = activity_since(task_.target, before);
+      if (activity.writes < Activity::Writes::kPossible && activity.evicted <= 0) break;
+    }
+    return kExitDone;
+  }
+
+  const Invocation& call_;
+  const Task& task_;
+  std::string pattern_;
+  Report& report_;
+  UsageCheck usage_;
+};
 
 int run(const Invocation& call, const Parsed& flags) {
   if (flags.words.size() != 2)
@@ -188,10 +206,10 @@ int run(const Invocation& call, const Parsed& flags) {
   const Action action = flags.on("dry-run")       ? Action::kDryRun
                         : flags.on("verify-only") ? Action::kVerify
                                                   : Action::kCopy;
-  const Task task{source, target, action, flags.on("replace")};
+  const Task task{source, target, action, flags.on("replace"), flags.on("allow-eviction")};
   if (const int code = prepare(call, task); code != kExitDone) return code;
   Report report(loop, task, flags.on("quiet"));
-  return copy_databases(call, task, flags.text("match"), report);
+  return Move(call, task, flags.text("match"), report).run();
 }
 
 }  // namespace
@@ -212,9 +230,13 @@ Each side is Redis or Capstan, at unix://PATH or at
 [redis[s]://][USER:PASSWORD@]HOST[:PORT][/DATABASE]. The default port is 6379.
 Without a database, the command copies all databases.
 
-Stop the clients first. The command only reads the source, and reads each key
-back from the target. Repeat it after an interruption. It lists each key that it
-cannot copy on stdout, and then exits with code 1.
+Stop the clients first. The command only reads the source, and compares both
+servers again at the end. Repeat it after an interruption. It lists each key
+that it cannot copy on stdout, and then exits with code 1. It also exits with
+code 1 if the source was written, has evicted keys or is a disconnected replica.
+
+A dry run also warns about the commands that the source has run and the target
+would refuse.
 )"};
 
 }  // namespace capstan::node

@@ -28,16 +28,6 @@ void append_length(std::string& out, char kind, std::size_t length) {
   out.append(line.data(), static_cast<std::size_t>(end - line.data()));
 }
 
-OwnedReply error_reply(const std::string& text) {
-  const std::string line = "-" + text + "\r\n";
-  redisReader* reader = redisReaderCreate();
-  void* reply = nullptr;
-  redisReaderFeed(reader, line.data(), line.size());
-  redisReaderGetReply(reader, &reply);
-  redisReaderFree(reader);
-  return OwnedReply(static_cast<redisReply*>(reply));
-}
-
 bool has_type(const redisReply* reply, int type) { return reply != nullptr && reply->type == type; }
 
 }  // namespace
@@ -78,6 +68,24 @@ std::unexpected<Error> ReplyView::error() const {
 }
 
 OwnedReply::OwnedReply(redisReply* reply) : ReplyView(reply), owned_(reply, freeReplyObject) {}
+
+OwnedReply OwnedReply::part(std::size_t index) && {
+  CAPSTAN_ASSERT(index < size());
+  reply_ = reply_->element[index];
+  return std::move(*this);
+}
+
+OwnedReply parse_reply(ByteView encoded) {
+  redisReader* reader = redisReaderCreate();
+  void* reply = nullptr;
+  for (std::size_t at = 0; at < encoded.size() && reply == nullptr; at += kFeedBytes) {
+    const ByteView piece = encoded.substr(at, kFeedBytes);
+    redisReaderFeed(reader, piece.data(), piece.size());
+    if (redisReaderGetReply(reader, &reply) != REDIS_OK) break;
+  }
+  redisReaderFree(reader);
+  return OwnedReply(static_cast<redisReply*>(reply));
+}
 
 Connection::Connection(net::Loop& loop, const Url& url, std::shared_ptr<net::TlsContext> tls,
                        Micros timeout)
@@ -131,7 +139,7 @@ OwnedReply Connection::read() {
       await_input();
     }
   }
-  return error_reply(failure_);
+  return parse_reply("-" + failure_ + "\r\n");
 }
 
 OwnedReply Connection::call(Head head, std::span<const std::string> tail) {
@@ -150,6 +158,11 @@ Status Connection::acknowledge(std::size_t count) {
     }
   }
   return status;
+}
+
+std::optional<std::string> Connection::setting(ByteView name) {
+  const OwnedReply reply = call({"CONFIG", "GET", name});
+  return reply[1].is_text() ? std::optional<std::string>(reply[1].text()) : std::nullopt;
 }
 
 void Connection::await_input() {
@@ -173,11 +186,6 @@ void Connection::on_close(net::CloseReason why, const std::string& text) {
   ended_ =
       why == net::CloseReason::kEnd || text.empty() ? "the server closed the connection" : text;
   loop_.stop();
-}
-
-void PageSize::observe(std::uint64_t bytes) {
-  const std::uint64_t fitting = count_ * kPageBytes / std::max<std::uint64_t>(bytes, 1);
-  count_ = std::clamp<std::uint64_t>(fitting, 1, std::min<std::uint64_t>(8 * count_, kCountMax));
 }
 
 }  // namespace capstan::node::redis_copy

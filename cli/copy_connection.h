@@ -12,6 +12,7 @@
 #include <deque>
 #include <initializer_list>
 #include <memory>
+#include <optional>
 #include <span>
 #include <string>
 #include <vector>
@@ -49,17 +50,22 @@ class ReplyView {
   // Describes a reply that has the wrong type.
   std::unexpected<Error> error() const;
 
- private:
+ protected:
   const redisReply* reply_;
 };
 
 class OwnedReply : public ReplyView {
  public:
   explicit OwnedReply(redisReply* reply);
+  // Narrows the view to one element of an array.
+  OwnedReply part(std::size_t index) &&;
 
  private:
   std::unique_ptr<redisReply, void (*)(void*)> owned_;
 };
+
+// The result has no type if `encoded` is not a whole reply.
+OwnedReply parse_reply(ByteView encoded);
 
 class Connection final : private net::StreamEvents {
  public:
@@ -75,6 +81,8 @@ class Connection final : private net::StreamEvents {
   OwnedReply call(Head head, std::span<const std::string> tail = {});
   // Reads `count` replies. Returns the first error, which may be within the reply of EXEC.
   Status acknowledge(std::size_t count);
+  // Calls CONFIG GET. Empty if the server refuses it or lacks the setting.
+  std::optional<std::string> setting(ByteView name);
 
   std::size_t outstanding() const { return outstanding_; }
   std::uint64_t bytes_read() const { return bytes_read_; }
@@ -97,33 +105,6 @@ class Connection final : private net::StreamEvents {
   std::string failure_;
   std::size_t outstanding_ = 0;
   std::uint64_t bytes_read_ = 0;
-};
-
-// Chooses the COUNT of successive pages, so that each has about kPageBytes of replies.
-class PageSize {
- public:
-  static constexpr std::uint64_t kPageBytes = 2 << 20;
-  static constexpr std::uint64_t kCountMax = 2'000;
-
-  std::size_t count() const { return count_; }
-  std::string text() const { return std::to_string(count_); }
-  void observe(std::uint64_t bytes);
-  // Calls `request` for one page. After an error it tries smaller pages, because a server can limit
-  // the size of a reply. count() keeps the size of that page until the next call.
-  template <class Request>
-  OwnedReply fetch(const Connection& connection, const Request& request) {
-    if (fetched_bytes_ > 0) observe(fetched_bytes_);
-    for (;; count_ = (count_ + 7) / 8) {
-      const std::uint64_t before = connection.bytes_read();
-      OwnedReply page = request();
-      fetched_bytes_ = connection.bytes_read() - before;
-      if (!page.is_error() || count_ == 1) return page;
-    }
-  }
-
- private:
-  std::size_t count_ = 8;
-  std::uint64_t fetched_bytes_ = 0;
 };
 
 }  // namespace capstan::node::redis_copy

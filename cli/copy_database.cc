@@ -11,6 +11,21 @@ namespace {
 
 // A longer key or member may exceed a limit that only copy_key() checks.
 constexpr std::size_t kNameBytes = 16 << 10;
+// The values of a page may exceed its intended size by this factor. The rest goes to copy_key().
+constexpr std::uint64_t kPagesLoadedMax = 8;
+
+// The target reads a whole page back in one pipeline, so its free memory also bounds a page.
+Pager::Bounds scan_bounds(const Task& task) {
+  constexpr std::uint64_t kKeysMax = 2'000;
+  constexpr std::uint64_t kUnmeasuredKeyBytes = 1 << 10;
+  Reader& source = task.source.reader();
+  const std::uint64_t keys_max =
+      source.has_scripts() ? kKeysMax
+                           : std::min(kKeysMax, source.page_bytes() / kUnmeasuredKeyBytes);
+  return {.count_max = keys_max,
+          .first_count = 8,
+          .page_bytes = std::min(kPageBytes, task.target.reader().reply_bytes() / 2)};
+}
 
 class PageCopy {
  public:
@@ -24,10 +39,11 @@ class PageCopy {
     page_ = std::move(page);
     std::erase_if(page_, [&](const Value& value) {
       if (is_small(value)) return false;
-      singles_.push_back(value.key);
+      singles_.emplace_back(value);
       return true;
     });
     overwrites_ = false;
+    if (task_.action == Action::kVerify && task_.target.is_capstan()) drop_equal_strings();
     if (!page_.empty() && (task_.action == Action::kVerify || !target_lacks_page())) compare_page();
     for (Values rest = page_; !rest.empty();) {
       std::size_t count = 0;
@@ -44,7 +60,7 @@ class PageCopy {
       for (const Transaction& transaction : std::exchange(sent_, {})) collect(transaction);
       for (const Values values : std::exchange(refused_, {})) {
         if (values.size() == 1) {
-          singles_.push_back(values[0].key);
+          singles_.emplace_back(values[0]);
         } else {
           submit(values.first(values.size() / 2));
           submit(values.subspan(values.size() / 2));
@@ -78,9 +94,9 @@ class PageCopy {
            !find_obstacle(task_, value, value.bytes());
   }
 
-  void copy_each(const Task& task, const Words& keys) const {
-    for (const std::string& key : keys) {
-      if (task.failed_server() == nullptr) report(key, copy_key(task, key));
+  void copy_each(const Task& task, const std::vector<KnownKey>& keys) const {
+    for (const KnownKey& key : keys) {
+      if (task.failed_server() == nullptr) report(key.name, copy_key(task, key));
     }
   }
 
@@ -92,11 +108,36 @@ class PageCopy {
     return count.is_integer() && count.integer() == 0;
   }
 
+  // Capstan limits its own replies, so the sizes that compare_page() reads first are not needed.
+  void drop_equal_strings() {
+    std::vector<ByteView> command{"MGET"};
+    for (const Value& value : page_) {
+      if (is_string(value)) command.push_back(value.key);
+    }
+    if (command.size() == 1) return;
+    target_.send_views(command);
+    for (const ByteView key : std::span(command).subspan(1)) request_expiry(task_.target, key);
+    const OwnedReply texts = target_.read();
+    std::vector<Value> kept;
+    std::size_t next = 0;
+    for (Value& value : page_) {
+      const ReplyView text = is_string(value) ? texts[next++] : ReplyView(nullptr);
+      if (is_string(value) && task_.same_expiry(value.expiry_ms, read_expiry(task_.target)) &&
+          text.is_text() && text.text() == value.words[0]) {
+        report(value.key, {Verdict::kEqual, {}, value.expiry_ms});
+      } else {
+        kept.push_back(std::move(value));
+      }
+    }
+    page_ = std::move(kept);
+  }
+
   // Keeps only the values that are to be written.
   void compare_page() {
     Words keys;
     for (const Value& value : page_) keys.push_back(value.key);
-    const std::vector<Value> others = read_values(task_.target, std::move(keys));
+    const std::vector<Value> others =
+        read_values(task_.target, std::move(keys), kPagesLoadedMax * kPageBytes);
     std::vector<Value> kept;
     for (std::size_t i = 0; i < page_.size(); ++i) {
       Value& value = page_[i];
@@ -104,13 +145,13 @@ class PageCopy {
       const bool loaded = other.state == Value::State::kLoaded;
       if (loaded && other.type == value.type && same_contents(value, other.words) &&
           task_.same_expiry(value.expiry_ms, other.expiry_ms)) {
-        report(value.key, {Verdict::kEqual});
+        report(value.key, {Verdict::kEqual, {}, value.expiry_ms});
       } else if (task_.action != Action::kVerify &&
                  (other.state == Value::State::kAbsent || (loaded && task_.replace))) {
         overwrites_ |= loaded;
         kept.push_back(std::move(value));
       } else {
-        singles_.push_back(value.key);
+        singles_.emplace_back(value);
       }
     }
     page_ = std::move(kept);
@@ -140,7 +181,7 @@ class PageCopy {
     send_writes(values);
     target_.send({"DISCARD"});
     if (!target_.acknowledge(target_.outstanding())) return refused_.push_back(values);
-    for (const Value& value : values) report(value.key, {Verdict::kCopied});
+    for (const Value& value : values) report(value.key, {Verdict::kCopied, {}, value.expiry_ms});
   }
 
   void send_writes(Values values) {
@@ -177,8 +218,8 @@ class PageCopy {
       }
       if (value.expiry_ms != kNoExpiry)
         same &= task_.same_expiry(value.expiry_ms, read_expiry(task_.target));
-      if (applied && same) report(value.key, {Verdict::kCopied});
-      if (applied && !same) unverified_.push_back(value.key);
+      if (applied && same) report(value.key, {Verdict::kCopied, {}, value.expiry_ms});
+      if (applied && !same) unverified_.emplace_back(value);
     }
   }
 
@@ -189,8 +230,8 @@ class PageCopy {
   bool overwrites_ = false;        // the target has a key of `page_`
   std::vector<Transaction> sent_;  // these and `refused_` point into `page_`
   std::vector<Values> refused_;
-  Words singles_;
-  Words unverified_;  // written by this run, which may therefore replace them
+  std::vector<KnownKey> singles_;
+  std::vector<KnownKey> unverified_;  // written by this run, which may therefore replace them
 };
 
 }  // namespace
@@ -200,20 +241,20 @@ Status copy_database(const Task& task, std::int64_t target_database, const std::
   Connection& source = task.source.connection();
   const Status selected = task.target.select(target_database);
   PageCopy pages(task, sink);
-  PageSize size;
+  const Pager::Bounds bounds = scan_bounds(task);
+  Pager pager(task.source.reader(), nullptr, bounds);
   std::string cursor = "0";
-  const auto request_page = [&] {
-    source.send({"SCAN", cursor, "MATCH", pattern, "COUNT", size.text()});
-    source.flush();
-  };
-  request_page();
   do {
-    const std::uint64_t before = source.bytes_read();
-    const OwnedReply page = source.read();
-    if (!page[1].is_array()) return page.error();
-    cursor = page[0].text();
+    const Result<OwnedReply> page = pager.next([&](std::size_t count) {
+      return Words{"SCAN", cursor, "MATCH", pattern, "COUNT", std::to_string(count)};
+    });
+    if (!page || !(*page)[1].is_array()) {
+      pages.finish();
+      return page ? page->error() : std::unexpected(page.error());
+    }
+    cursor = (*page)[0].text();
     // SCAN can repeat a key. The order also keeps the keys of a keyspace together.
-    Words keys = page[1].words();
+    Words keys = (*page)[1].words();
     std::ranges::sort(keys);
     keys.erase(std::ranges::unique(keys).begin(), keys.end());
     if (!selected) {
@@ -221,11 +262,12 @@ Status copy_database(const Task& task, std::int64_t target_database, const std::
         pages.report(key, {Verdict::kUnsupported, selected.error().context});
       }
     }
-    std::vector<Value> values = read_values(task.source, std::move(keys));
-    size.observe(source.bytes_read() - before);
+    const std::uint64_t before = source.bytes_read();
+    std::vector<Value> values =
+        read_values(task.source, std::move(keys), kPagesLoadedMax * bounds.page_bytes);
+    pager.add_bytes(source.bytes_read() - before);
     pages.finish();
     if (task.failed_server() != nullptr) return {};
-    if (cursor != "0") request_page();
     pages.start(std::move(values));
   } while (cursor != "0");
   pages.finish();

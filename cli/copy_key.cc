@@ -9,8 +9,6 @@
 namespace capstan::node::redis_copy {
 namespace {
 
-// Covers the delay of a reply to PTTL, and a small difference between the clocks.
-constexpr std::int64_t kClockToleranceMs = 2'000;
 constexpr std::size_t kPipelineCommands = 2'000;
 
 // The magic, the encoding and three unused bytes begin a header of 16 bytes.
@@ -29,17 +27,13 @@ std::size_t total_size(std::span<const std::string> words) {
   return sum;
 }
 
-Value read_value(Server& server, const std::string& key) {
-  return std::move(read_values(server, {key}).front());
-}
-
 class KeyCopy {
  public:
-  KeyCopy(const Task& task, const std::string& key)
-      : task_(task), target_(task.target.connection()), value_(read_value(task.source, key)) {}
+  KeyCopy(const Task& task, const Value& value)
+      : task_(task), target_(task.target.connection()), value_(value) {}
 
   KeyResult run() {
-    if (value_.state == Value::State::kAbsent) return {Verdict::kGone};
+    if (value_.state == Value::State::kAbsent) return {Verdict::kDisappeared};
     if (value_.state == Value::State::kForeign) return {Verdict::kUnsupported, value_.problem};
     if (value_.state == Value::State::kRefused)
       return {Verdict::kFailed, "source: " + value_.problem};
@@ -49,7 +43,7 @@ class KeyCopy {
         return {Verdict::kUnsupported, read.error().context};
       return {Verdict::kFailed, "source: " + read.error().context};
     }
-    if (digest_ == Digest()) return {Verdict::kGone};
+    if (digest_ == Digest()) return {Verdict::kDisappeared};
     if (std::optional<KeyResult> result = examine_target()) return *std::move(result);
     if (const Status accepted = rehearse(); !accepted)
       return {Verdict::kUnsupported, accepted.error().context};
@@ -69,9 +63,10 @@ class KeyCopy {
     return task_.same_expiry(value.expiry_ms, kUnfinishedExpiryMs);
   }
 
-  // SET is atomic. A mark would only lower the size limits.
+  // A single SET is atomic. A mark would only lower the size limits.
   bool needs_mark() const {
-    return value_.type->id != KeyType::kString || needs_increment(task_, value_);
+    return value_.type->id != KeyType::kString || value_.state != Value::State::kLoaded ||
+           needs_increment(task_, value_);
   }
   bool expires() const { return value_.expiry_ms != kNoExpiry; }
 
@@ -80,6 +75,7 @@ class KeyCopy {
     return rebuild(task_.source, value_, task_.has_redis_7(),
                    [this](ByteView name, auto arguments) {
                      digest_.add(*value_.type, name, arguments);
+                     if (name == "XNACK") release_.assign(arguments.begin(), arguments.end());
                      const ByteView member = longest_member(*value_.type, arguments);
                      if (member.size() > longest_member_.size()) longest_member_ = member;
                      if (const std::size_t bytes = name.size() + total_size(arguments);
@@ -169,6 +165,11 @@ class KeyCopy {
       const OwnedReply probe = target_.call({"ECHO", entry});
       if (probe.is_error("ERR")) return probe.error();
     }
+    if (!release_.empty() && !begin_key("XNACK", release_, "DISCARD")) {
+      return fail(ErrorCode::kMismatch,
+                  "XNACK has released a pending entry, and the target refuses XNACK; claim the "
+                  "entry on the source with XAUTOCLAIM, or acknowledge it");
+    }
     return begin_key(largest_name_, largest_arguments_, "DISCARD");
   }
 
@@ -180,8 +181,7 @@ class KeyCopy {
           if (!std::exchange(begun, true)) return begin_key(name, arguments, "EXEC");
           send(name, arguments);
           bytes += total_size(arguments) + arguments.size() * value_.key.size();
-          if (bytes < PageSize::kPageBytes && target_.outstanding() < kPipelineCommands)
-            return Status();
+          if (bytes < kPageBytes && target_.outstanding() < kPipelineCommands) return Status();
           bytes = 0;
           return target_.acknowledge(target_.outstanding());
         });
@@ -207,12 +207,13 @@ class KeyCopy {
 
   const Task& task_;
   Connection& target_;
-  const Value value_;
+  const Value& value_;
   Digest digest_;
   std::string longest_member_;
   std::string largest_name_;
   Words largest_arguments_;
   std::size_t largest_bytes_ = 0;
+  Words release_;  // the arguments of one XNACK, if the value needs that command
 };
 
 }  // namespace
@@ -242,7 +243,7 @@ std::optional<std::string> find_obstacle(const Task& task, const Value& value,
   const KeyType type = value.type->id;
   if (type == KeyType::kString && !value.words.empty() && is_redis_hyperloglog(value.words[0]) &&
       !task.source.is_capstan()) {
-    return "a HyperLogLog of Redis uses another hash function";
+    return "a HyperLogLog of Redis uses another hash function; " + std::string(kHyperLogLogAdvice);
   }
   if (value.expiry_ms > net::kExpiryMsMax) return "the expiry time exceeds the limit of 2^51 ms";
   if (!allows(*keyspace, type) && !needs_increment(task, value)) {
@@ -255,14 +256,28 @@ std::optional<std::string> find_obstacle(const Task& task, const Value& value,
          std::to_string(kRequestBytesMax);
 }
 
-KeyResult copy_key(const Task& task, const std::string& key) {
-  KeyResult result = KeyCopy(task, key).run();
-  if (result.verdict < Verdict::kMissing) return result;
+KnownKey::KnownKey(const Value& value) : name(value.key) {
+  if (value.state != Value::State::kAbsent && value.expiry_ms >= kNoExpiry)
+    expiry_ms = value.expiry_ms;
+}
+
+KeyResult copy_key(const Task& task, const KnownKey& key) {
+  const Value value = read_value(task.source, key.name);
+  KeyResult result = KeyCopy(task, value).run();
+  result.expiry_ms = value.expiry_ms;
+  if (result.verdict <= Verdict::kEqual || result.verdict == Verdict::kUnsupported) return result;
+
   // The key may have expired between two steps, or slightly earlier on the target.
-  const OwnedReply ttl = task.source.connection().call({"PTTL", key});
-  const bool gone =
-      ttl.is_integer() && ttl.integer() != kNoExpiry && ttl.integer() <= kClockToleranceMs;
-  return gone ? KeyResult{Verdict::kGone} : result;
+  constexpr std::int64_t kAbsentTtl = -2;
+  const OwnedReply ttl = task.source.connection().call({"PTTL", key.name});
+  if (!ttl.is_integer()) return result;
+  if (ttl.integer() != kAbsentTtl)
+    return is_due(ttl.integer(), 0) ? KeyResult{Verdict::kExpired} : result;
+  std::optional<std::int64_t> expiry_ms = KnownKey(value).expiry_ms;
+  if (!expiry_ms) expiry_ms = key.expiry_ms;
+  if (expiry_ms && is_due(*expiry_ms, task.source.now_ms())) return {Verdict::kExpired};
+  if (!expiry_ms || task.tolerates_loss()) return {Verdict::kDisappeared};
+  return {Verdict::kFailed, "the key was deleted or evicted on the source during the run"};
 }
 
 }  // namespace capstan::node::redis_copy

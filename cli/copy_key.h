@@ -24,7 +24,10 @@ struct Task {
   Server& target;
   Action action;
   bool replace;
+  bool allows_eviction;
 
+  // True if keys may disappear from the source during the run.
+  bool tolerates_loss() const { return action == Action::kDryRun || allows_eviction; }
   bool has_redis_7() const { return source.has_redis_7() && target.has_redis_7(); }
   bool same_expiry(std::int64_t first_ms, std::int64_t second_ms) const;
   // A server whose connection has failed, or null.
@@ -35,16 +38,19 @@ struct Task {
 enum class Verdict : std::uint8_t {
   kCopied,
   kEqual,
-  kGone,  // expired or deleted on the source
+  kExpired,      // its expiry time has come
+  kDisappeared,  // from the source, for an unknown reason
   kUnsupported,
   kDifferent,
   kMissing,
   kFailed,
 };
+inline constexpr std::size_t kVerdicts = static_cast<std::size_t>(Verdict::kFailed) + 1;
 
 struct KeyResult {
   Verdict verdict;
   std::string reason = {};
+  std::int64_t expiry_ms = kNoExpiry;  // set for kCopied and kEqual
 };
 
 // Returns why a Capstan target cannot hold a readable value, as far as its keyspaces show that.
@@ -54,7 +60,15 @@ std::optional<std::string> find_obstacle(const Task& task, const Value& value,
 // True if the target accepts this string only through INCRBY.
 bool needs_increment(const Task& task, const Value& value);
 
+// A key of the source, with its expiry time if an earlier read has found the key.
+struct KnownKey {
+  explicit KnownKey(const Value& value);
+
+  std::string name;
+  std::optional<std::int64_t> expiry_ms;
+};
+
 // The result is meaningless if a connection has failed.
-KeyResult copy_key(const Task& task, const std::string& key);
+KeyResult copy_key(const Task& task, const KnownKey& key);
 
 }  // namespace capstan::node::redis_copy

@@ -1,6 +1,7 @@
 #include "cli/copy_server.h"
 
 #include <algorithm>
+#include <cstdlib>
 #include <utility>
 
 #include "cli/cli.h"
@@ -86,7 +87,8 @@ Checked<ServerOptions> server_options(const std::string& role, std::string url,
 
 Server::Server(net::Loop& loop, ServerOptions options)
     : options_(std::move(options)),
-      connection_(loop, options_.url, options_.tls, options_.timeout) {}
+      connection_(loop, options_.url, options_.tls, options_.timeout),
+      reader_(connection_) {}
 
 Status Server::open() {
   if (options_.password || !options_.user.empty()) {
@@ -96,11 +98,8 @@ Status Server::open() {
                                  : connection_.call({"AUTH", options_.user, password});
     if (login.is_error()) return login.error();
   }
-  for (const std::string& line : split(connection_.call({"INFO"}).text(), '\n')) {
-    const std::size_t colon = line.find(':');
-    if (colon == std::string::npos) continue;
-    info_[line.substr(0, colon)] = trim_whitespace(ByteView(line).substr(colon + 1));
-  }
+  read_info();
+  is_capstan_ = info_.is_capstan();
   const OwnedReply probe = connection_.call({"PEXPIRETIME", "key"});
   if (probe.is_error("NOAUTH")) {
     return fail(ErrorCode::kInvalid, std::string(probe.text()) + "\nSet --" + options_.role +
@@ -108,13 +107,38 @@ Status Server::open() {
   }
   if (!connection_.failure().empty()) return probe.error();
   has_redis_7_ = is_capstan() || !probe.is_error("ERR");
-  if (is_capstan()) read_cluster();
+  if (const auto server_us = info_.number("server_time_usec"); server_us && has_redis_7_)
+    clock_offset_ms_ = *server_us / kMillisecond - now_ms();
+  if (!info_.is_available())
+    hides_field_ttls_ = connection_.call({"HPTTL", "key", "FIELDS", "1", "field"}).is_array();
+  is_capstan_ ? read_cluster() : read_topology();
+  reader_.configure(info_);
+  if (!connection_.failure().empty()) return fail(ErrorCode::kIo, connection_.failure());
   return {};
+}
+
+void Server::read_info() {
+  info_ = {};
+  info_.parse(connection_.call({"INFO"}).text());
+  if (info_.is_available()) info_.parse(connection_.call({"INFO", "commandstats"}).text());
+}
+
+// No ACL can deny HELLO.
+void Server::read_topology() {
+  if (info_.is_available()) {
+    is_sharded_ = info_.text("cluster_enabled") == "1";
+    is_replica_ = info_.text("role") == "slave";
+    return;
+  }
+  const OwnedReply hello = connection_.call({"HELLO", "2"});
+  is_sharded_ = hello.field("mode").text() == "cluster";
+  is_replica_ = hello.field("role").text() == "replica";
 }
 
 // Capstan serves HTTP on the same port. A Redis proxy does not, so a failure is not an error.
 void Server::read_cluster() {
-  keyspaces_.emplace(info("capstan_mode") == "ap" ? Mode::kAp : Mode::kCp);
+  keyspaces_.emplace(info_.text("capstan_mode") == "ap" ? Mode::kAp : Mode::kCp);
+  may_lack_writes_ = info_.text("role") == "slave";
   ApiClient client(options_.timeout, options_.tls);
   const auto ask = [&](RequestBody body) {
     return client.ask({options_.url, "POST", "/api/v1/kv", kv_request_json(std::move(body))}).reply;
@@ -122,7 +146,7 @@ void Server::read_cluster() {
   const ApiAnswer status = client.ask({options_.url, "GET", "/api/v1/status", ""});
   const StatusResult* node = status_in(status.reply.body);
   if (node == nullptr) return;
-  info_["founding_id"] = node->lifecycle.founding_id;
+  founding_id_ = node->lifecycle.founding_id;
   if (options_.password && net::is_utf8(options_.user + " " + *options_.password)) {
     const Reply login = ask(
         AuthenticateRequest{options_.user.empty() ? "default" : options_.user, *options_.password});
@@ -132,7 +156,12 @@ void Server::read_cluster() {
   const Reply list = ask(KeyspaceRequest{});
   if (const auto* result = std::get_if<KeyspacesResult>(&list.body)) {
     for (const KeyspaceRule& rule : result->rules) keyspaces_->set(rule);
+    knows_keyspaces_ = true;
   }
+  const auto is_ap = [](const KeyspaceRule& rule) { return rule.mode == Mode::kAp; };
+  const auto is_away = [](const PeerStatus& peer) { return !peer.self && !peer.reachable; };
+  may_lack_writes_ |= std::ranges::any_of(keyspaces_->all(), is_ap) &&
+                      (std::ranges::any_of(node->peers, is_away) || !node->catch_up.empty());
 }
 
 Status Server::select(std::int64_t database) {
@@ -146,12 +175,10 @@ Status Server::select(std::int64_t database) {
 
 Result<std::set<std::int64_t>> Server::databases() {
   if (options_.database) return std::set{*options_.database};
-  std::set<std::int64_t> found{0};
-  for (const auto& [field, value] : info_) {
-    if (field.starts_with("db")) found.insert(integer_value(field.substr(2)).value_or(0));
-  }
+  std::set<std::int64_t> found = info_.databases();
+  found.insert(0);
   // Capstan's key counts are estimates.
-  if (!info("redis_version").empty() && !is_capstan()) return found;
+  if (info_.is_available() && !is_capstan()) return found;
   for (std::int64_t database = 1; database < kProbedDatabasesMax; ++database) {
     const Status selected = select(database);
     if (!selected && selected.error().code == ErrorCode::kNotFound) break;
@@ -163,10 +190,10 @@ Result<std::set<std::int64_t>> Server::databases() {
 
 bool Server::shares_data_with(const Server& other) const {
   const auto shared = [&](const char* id) {
-    return !info(id).empty() && info(id) == other.info(id);
+    return !info_.text(id).empty() && info_.text(id) == other.info_.text(id);
   };
   return same_address(options_.url, other.options_.url) || shared("run_id") ||
-         shared("master_replid") || shared("founding_id");
+         shared("master_replid") || (!founding_id_.empty() && founding_id_ == other.founding_id_);
 }
 
 const KeyspaceRule* Server::keyspace_of(const std::string& key) const {
@@ -175,17 +202,32 @@ const KeyspaceRule* Server::keyspace_of(const std::string& key) const {
   return &keyspaces_->of(std::string(kDatabaseArea) + std::to_string(database_) + "/" + key);
 }
 
-std::string Server::info(const std::string& field) const {
-  const auto found = info_.find(field);
-  return found == info_.end() ? "" : found->second;
+CommandFacts Server::describe_command(const std::string& name) {
+  const OwnedReply reply = connection_.call({"COMMAND", "INFO", name});
+  const Words flags = reply[0][2].words();
+  constexpr std::int64_t kWordsMax = 64;
+  return {.writes = std::ranges::count(flags, "write") > 0,
+          .is_administrative = std::ranges::count(flags, "admin") > 0,
+          .words_min = static_cast<std::size_t>(
+              std::abs(std::clamp(reply[0][1].integer(), -kWordsMax, kWordsMax)))};
+}
+
+bool Server::may_compress_lists() {
+  if (!may_compress_lists_)
+    may_compress_lists_ = !is_capstan_ && connection_.setting("list-compress-depth") != "0";
+  return *may_compress_lists_;
+}
+
+std::int64_t Server::now_ms() const {
+  return net::Loop::clock().wall / kMillisecond + clock_offset_ms_;
+}
+
+bool Server::may_have_field_ttls() const {
+  return hides_field_ttls_ || statistic("subexpiry") + statistic("keys_with_volatile_items") > 0;
 }
 
 std::int64_t Server::statistic(const std::string& name) const {
-  for (const std::string& pair : split(info("db" + std::to_string(database_)), ',')) {
-    if (pair.starts_with(name + "="))
-      return integer_value(pair.substr(name.size() + 1)).value_or(0);
-  }
-  return 0;
+  return info_.part("db" + std::to_string(database_), name);
 }
 
 }  // namespace capstan::node::redis_copy

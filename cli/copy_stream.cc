@@ -24,28 +24,30 @@ std::string entry_id_text(EntryId id) {
 
 // Iterates over the entries of a stream, or over the pending entries of one group.
 struct EntryCursor {
+  Pager pager;
   std::optional<std::string> group = {};
   std::optional<EntryId> id = {};  // of item(); empty before the start and at the end
   OwnedReply page{nullptr};
   std::size_t index = 0;
-  PageSize size = {};
 
   ReplyView item() const { return page[index]; }
 
-  Status advance(Connection& connection, const std::string& key) {
+  Status advance(const std::string& key) {
     const std::optional<EntryId> last = std::exchange(id, std::nullopt);
     if (++index >= page.size()) {
-      if (last && (page.size() < size.count() || *last == EntryId{UINT64_MAX, UINT64_MAX}))
+      if (last && (page.size() < pager.count() || *last == EntryId{UINT64_MAX, UINT64_MAX}))
         return {};
       // Exclusive ranges would require Redis 6.2.
       const std::string from =
           last ? entry_id_text(
                      {last->first + (last->second == UINT64_MAX ? 1 : 0), last->second + 1})
                : "-";
-      page = size.fetch(connection, [&] {
-        return group ? connection.call({"XPENDING", key, *group, from, "+", size.text()})
-                     : connection.call({"XRANGE", key, from, "+", "COUNT", size.text()});
+      Result<OwnedReply> next = pager.next([&](std::size_t count) {
+        return group ? Words{"XPENDING", key, *group, from, "+", std::to_string(count)}
+                     : Words{"XRANGE", key, from, "+", "COUNT", std::to_string(count)};
       });
+      if (!next) return std::unexpected(next.error());
+      page = *std::move(next);
       index = 0;
       if (page.is_array() && page.size() == 0) return {};
     }
@@ -57,8 +59,8 @@ struct EntryCursor {
 // After the first error, the steps do nothing.
 class StreamRebuild {
  public:
-  StreamRebuild(Connection& connection, const std::string& key, const CommandSink& sink)
-      : connection_(connection), key_(key), sink_(sink) {}
+  StreamRebuild(Reader& reader, const std::string& key, const Pager& pager, const CommandSink& sink)
+      : reader_(reader), key_(key), pager_(pager), sink_(sink) {}
 
   Status run(bool counters) {
     const OwnedReply stream = describe({"XINFO", "STREAM", key_});
@@ -91,16 +93,18 @@ class StreamRebuild {
     return std::string(map.field(name).text());
   }
 
-  OwnedReply describe(Head command) {
-    OwnedReply reply = connection_.call(command);
-    if (status_ && !reply.is_array()) status_ = reply.error();
-    return reply;
+  OwnedReply describe(const Words& command) {
+    if (!status_) return OwnedReply(nullptr);
+    Result<OwnedReply> reply = reader_.read(&key_, command, false);
+    if (reply && reply->is_array()) return *std::move(reply);
+    status_ = reply ? reply->error() : std::unexpected(reply.error());
+    return OwnedReply(nullptr);
   }
   void emit(ByteView name, const Words& arguments) {
     if (status_) status_ = sink_(name, arguments);
   }
   void advance(EntryCursor& cursor) {
-    if (status_) status_ = cursor.advance(connection_, key_);
+    if (status_) status_ = cursor.advance(key_);
   }
 
   void create_group(const std::string& group) {
@@ -109,11 +113,11 @@ class StreamRebuild {
     for (std::size_t i = 0; i < consumers.size(); ++i) {
       emit("XGROUP CREATECONSUMER", {group, text_of(consumers[i], "name")});
     }
-    advance(pending_.emplace_back(EntryCursor{.group = group}));
+    advance(pending_.emplace_back(EntryCursor{.pager = pager_, .group = group}));
   }
 
   void add_entries() {
-    EntryCursor entries;
+    EntryCursor entries{pager_};
     advance(entries);
     for (bool empty = true; status_;) {
       std::optional<EntryId> next = entries.id;
@@ -141,16 +145,22 @@ class StreamRebuild {
     for (EntryCursor& cursor : pending_) {
       if (cursor.id != id) continue;
       const ReplyView delivery = cursor.item();  // ID, consumer, idle time, count
-      emit("XCLAIM",
-           {cursor.group.value_or(""), std::string(delivery[1].text()), "0", entry_id_text(id),
-            "FORCE", "JUSTID", "RETRYCOUNT", std::to_string(delivery[3].integer()), "IDLE",
-            std::to_string(delivery[2].integer())});
+      const std::string group = cursor.group.value_or("");
+      const std::string count = std::to_string(delivery[3].integer());
+      if (delivery[1].text().empty() && delivery[2].integer() < 0) {
+        emit("XNACK", {group, "FAIL", "IDS", "1", entry_id_text(id), "RETRYCOUNT", count, "FORCE"});
+      } else {
+        emit("XCLAIM",
+             {group, std::string(delivery[1].text()), "0", entry_id_text(id), "FORCE", "JUSTID",
+              "RETRYCOUNT", count, "IDLE", std::to_string(delivery[2].integer())});
+      }
       advance(cursor);
     }
   }
 
-  Connection& connection_;
+  Reader& reader_;
   const std::string& key_;
+  const Pager& pager_;
   const CommandSink& sink_;
   std::vector<EntryCursor> pending_;
   Status status_;
@@ -158,9 +168,9 @@ class StreamRebuild {
 
 }  // namespace
 
-Status rebuild_stream(Connection& connection, const std::string& key, bool counters,
+Status rebuild_stream(Reader& reader, const std::string& key, const Pager& pager, bool counters,
                       const CommandSink& sink) {
-  return StreamRebuild(connection, key, sink).run(counters);
+  return StreamRebuild(reader, key, pager, sink).run(counters);
 }
 
 std::span<const std::string> without_idle_time(ByteView name,

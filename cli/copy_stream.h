@@ -4,6 +4,8 @@
 // XCLAIM makes only existing entries pending. A pending entry that was deleted is therefore added
 // as a placeholder, claimed and removed again. IDs must ascend, so the entries and the pending
 // lists are merged in one pass. It holds one page of each.
+//
+// From Redis 8.8 on, a pending entry can lack a consumer. Only XNACK creates that state.
 #pragma once
 
 #include <span>
@@ -13,8 +15,8 @@
 
 namespace capstan::node::redis_copy {
 
-// See rebuild().
-Status rebuild_stream(Connection& connection, const std::string& key, bool counters,
+// See rebuild(). Each list of entries gets its own copy of `pager`.
+Status rebuild_stream(Reader& reader, const std::string& key, const Pager& pager, bool counters,
                       const CommandSink& sink);
 
 // The arguments of such a command that do not depend on the time.

@@ -5,6 +5,7 @@
 #include <cstddef>
 #include <cstdint>
 #include <functional>
+#include <optional>
 #include <span>
 #include <string>
 #include <vector>
@@ -17,6 +18,15 @@ namespace capstan::node::redis_copy {
 // A command stays below this size, unless it has only one element.
 inline constexpr std::size_t kCommandBytes = 256 << 10;
 inline constexpr std::int64_t kNoExpiry = -1;
+// Covers the delay of a reply to PTTL, and a small difference between the clocks.
+inline constexpr std::int64_t kClockToleranceMs = 2'000;
+
+inline constexpr ByteView kHyperLogLogAdvice =
+    "save the result of PFCOUNT, or repeat PFADD from the application's own records";
+
+inline bool is_due(std::int64_t expiry_ms, std::int64_t now_ms) {
+  return expiry_ms != kNoExpiry && expiry_ms <= now_ms + kClockToleranceMs;
+}
 
 struct ValueType {
   KeyType id;
@@ -40,7 +50,10 @@ struct Value {
 
   std::string key;
   State state = State::kAbsent;
-  const ValueType* type = nullptr;     // set for kLoaded and kLarge
+  const ValueType* type = nullptr;  // set for kLoaded and kLarge
+  std::uint64_t length = 0;         // in elements, or in bytes for a string
+  // What MEMORY USAGE reports for a collection with few elements.
+  std::optional<std::uint64_t> stored_bytes = {};
   std::int64_t expiry_ms = kNoExpiry;  // Unix time
   Words words = {};                    // the arguments of `type->write` after the key
   std::string problem = {};            // for kForeign and kRefused
@@ -52,9 +65,17 @@ struct Value {
 // The longest field or member among the arguments of `type.write`. Empty if the type has none.
 ByteView longest_member(const ValueType& type, std::span<const std::string> arguments);
 
-// Reads the keys in at most four round trips, and loads small values up to a fixed total size. A
-// single key that holds a string is always loaded.
-std::vector<Value> read_values(Server& server, Words keys);
+// Reads the type, size and expiry time of each key. It loads the small values, up to `bytes_max` in
+// total. The replies of each pipeline stay within Reader::page_bytes().
+std::vector<Value> read_values(Server& server, Words keys, std::uint64_t bytes_max);
+// Also loads a string of any size that Capstan could hold.
+Value read_value(Server& server, const std::string& key);
+
+// Returns a pager for the elements of a large value.
+//
+//   errors  kMismatch  an element is known to exceed the limit of Reader::limit_elements()
+//           kTooLarge  an element is known to exceed the free memory, and cannot be sliced
+Result<Pager> element_pager(Server& server, const Value& value);
 
 // The two halves of pipelined reads. read_expiry() returns a value below kNoExpiry for a missing
 // key or an error.
@@ -68,7 +89,8 @@ Result<Words> read_contents(Server& server, const ValueType& type);
 using CommandSink = std::function<Status(ByteView name, std::span<const std::string> arguments)>;
 
 // Passes the commands for a readable value to `sink`, and holds one page at a time. The first
-// command creates the key, and no later one deletes it or changes its TTL.
+// command creates the key, and no later one deletes it or changes its TTL. A string that is not
+// loaded becomes SET and APPEND.
 //
 //   counters  whether streams include the counters of Redis 7.0
 //   errors    kMismatch if the value uses a feature that cannot be copied

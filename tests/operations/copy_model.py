@@ -1,11 +1,12 @@
-"""Seeded Redis data, an independent reader of it, and a proxy that damages a connection."""
+"""Helpers for `capstan copy-redis`: seeded data, an independent reader, and a damaging proxy."""
 
 import contextlib
 import socket
+import subprocess
 import threading
 
-from cluster import HOST, free_port
-from resp_wire import Connection
+from cluster import DEADLINE, HOST, Cluster, assert_equal, free_port, options
+from resp_wire import Connection, redis_server
 
 FUTURE_MS = 4_000_000_000_000
 LAST = 2**64 - 1
@@ -32,6 +33,11 @@ def run(port, commands, database=0):
 
 def call(port, *command, database=0):
     return run(port, [command], database)[0]
+
+
+def counter(port, field):
+    """A number of INFO."""
+    return int(call(port, "INFO").split(b"\n%b:" % field.encode())[1].split()[0])
 
 
 def _word(rng):
@@ -122,6 +128,36 @@ def contents(port, database=0):
     values = run(port, [readers[kind][0](key) for key, kind in zip(keys, types)], database)
     return {key: (kind, expiry, readers[kind][1](reply))
             for key, kind, expiry, reply in zip(keys, types, expiries, values)}
+
+
+def copy(source, target, *flags, code=0, env=None):
+    """Each side is a port or a URL."""
+    urls = [f"{HOST}:{side}" if isinstance(side, int) else side for side in (source, target)]
+    done = subprocess.run([options.program, "copy-redis", *urls, *flags], env=env or {},
+                          capture_output=True, text=True, timeout=10 * DEADLINE)
+    assert done.returncode == code, f"exit code {done.returncode}: {done.stdout:.2000}{done.stderr}"
+    return done
+
+
+def problems(*arguments):
+    rows = [line.split("\t") for line in copy(*arguments, code=1).stdout.split("\n")[:-1]]
+    return {key: verdict for verdict, _database, key, _reason in rows}
+
+
+def assert_holds(port, expected, database=0):
+    actual = contents(port, database)
+    for key in actual | expected:
+        assert_equal((key, actual.get(key)), (key, expected.get(key)))
+
+
+@contextlib.contextmanager
+def server(system):
+    if system == "redis":
+        with redis_server() as port:
+            yield port
+    else:
+        with Cluster(system, size=1) as cluster:
+            yield cluster.nodes[0].port
 
 
 class Proxy(contextlib.AbstractContextManager):

@@ -3,7 +3,6 @@
 import contextlib
 import random
 import socket
-import subprocess
 import tempfile
 import threading
 import time
@@ -11,37 +10,18 @@ from pathlib import Path
 from urllib.parse import quote
 
 from authority import Authority
-from cluster import (DEADLINE, HOST, MODES, NEWEST_VERSION, PLACEMENTS, ROOT_LOGIN, Cluster,
+from cluster import (HOST, MODES, NEWEST_VERSION, PLACEMENTS, ROOT_LOGIN, Cluster,
                      assert_equal, case, cluster_case, free_port, main, node_case, options,
                      wait_until)
-from copy_model import FUTURE_MS, Proxy, call, contents, data, kinds, run, value
+from copy_model import (FUTURE_MS, Proxy, assert_holds, call, contents, copy, data, kinds, problems,
+                        run, server, value)
 from resp_wire import redis_server
 
 UNFINISHED_MS = 99_999_999_123_456
 
 
-def copy(source, target, *flags, code=0, env=None):
-    """Each side is a port or a URL."""
-    urls = [f"{HOST}:{side}" if isinstance(side, int) else side for side in (source, target)]
-    done = subprocess.run([options.program, "copy-redis", *urls, *flags], env=env or {},
-                          capture_output=True, text=True, timeout=10 * DEADLINE)
-    assert done.returncode == code, f"exit code {done.returncode}: {done.stdout:.2000}{done.stderr}"
-    return done
-
-
-def problems(*arguments):
-    rows = [line.split("\t") for line in copy(*arguments, code=1).stdout.split("\n")[:-1]]
-    return {key: verdict for verdict, _database, key, _reason in rows}
-
-
 def assert_same_problems(first, second):
     assert_equal([(key[:20], len(key), x) for key, x in first.items() ^ second.items()], [])
-
-
-def assert_holds(port, expected, database=0):
-    actual = contents(port, database)
-    for key in actual | expected:
-        assert_equal((key, actual.get(key)), (key, expected.get(key)))
 
 
 def changes(port):
@@ -129,16 +109,6 @@ def databases_have_keyspaces(node):
         for database in range(3):
             call(source, "XADD", database, "*", "a", "b", database=database)
         assert_equal(problems(source, node.port, "--dry-run"), {"1": "unsupported"})
-
-
-@contextlib.contextmanager
-def server(system):
-    if system == "redis":
-        with redis_server() as port:
-            yield port
-    else:
-        with Cluster(system, size=1) as cluster:
-            yield cluster.nodes[0].port
 
 
 @case(["redis-cp", "redis-ap", "cp-redis", "ap-redis"], ["source", "target"])
