@@ -40,6 +40,13 @@ expireat <string> 4000000000
 pexpireat <string> 4000000000000
 getrange|substr <string> 2 9
 setrange <string> 2 patch
+setbit <string> 9 1
+getbit <string> 9
+bitcount <string>
+bitpos <string> 1
+bitop NOT <absent> <string>
+bitfield <string> INCRBY u8 8 1
+bitfield_ro <string> GET u8 8
 rename|renamenx <string> <absent>
 copy <string> <absent> REPLACE
 memory USAGE <string>

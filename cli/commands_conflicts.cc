@@ -60,8 +60,13 @@ int conflicts_command(Cli& cli) {
     if (wanted) shown.push_back(&conflict);
   }
   std::ranges::stable_sort(shown, {}, &Conflict::loser_wall);
+  std::vector<ConditionConflict> conditions = all->conditions;
+  std::erase_if(conditions, [&](const ConditionConflict& one) {
+    return !cli.words().empty() && one.key != cli.words()[0];
+  });
   if (cli.json()) {
     ConflictsResult result;
+    result.conditions = std::move(conditions);
     result.total = shown.size();
     result.dropped = all->dropped + all->evicted;
     for (const Conflict* one : shown) {
@@ -87,7 +92,13 @@ int conflicts_command(Cli& cli) {
                 time_ago(one->loser_wall) + "  " + one->loser_id);
     }
   }
-  if (shown.empty()) cli.talk("(no write was lost to a concurrent write)");
+  for (const auto& [key, first, second] : conditions) {
+    cli.print(cli.plain()
+                  ? printable(key) + "\t" + first + "\t(condition)\t" + second + "\t(condition)"
+                  : printable(key) + "  two conditional writes both succeeded  " + first + "  " +
+                        second);
+  }
+  if (shown.empty() && conditions.empty()) cli.talk("(no write was lost to a concurrent write)");
   const auto misrouted = [](const Conflict* one) { return is_misrouted(*one); };
   if (std::ranges::any_of(shown, misrouted)) {
     cli.talk(

@@ -14,6 +14,7 @@
 #include "cli/commands_certificates.h"
 #include "cli/commands_cluster.h"
 #include "cli/commands_orphans.h"
+#include "cli/keyspace_settings.h"
 #include "cli/tables.h"
 #include "node/config/serve_config.h"
 
@@ -21,14 +22,22 @@ namespace capstan::node {
 namespace {
 
 // Only the command line selects the default keyspace. An empty PREFIX may be an unset variable.
-bool selects_default(const Cli& cli) {
+bool has_default_flag(const Cli& cli) {
   return cli.flags().on("default") && cli.flags().source("default") == Source::kFlag;
 }
+bool selects_default(const Cli& cli) {
+  return has_default_flag(cli) || (selects_database(cli) && cli.flags().number("database") == 0);
+}
 
-// The PREFIX that follows `skipped` arguments, or "" for --default. Exactly one must be given.
-std::optional<std::string> selected_prefix(const Cli& cli, std::size_t skipped) {
-  if (cli.words().size() != skipped + (selects_default(cli) ? 0 : 1)) return std::nullopt;
-  return selects_default(cli) ? std::string() : cli.words().back();
+// The PREFIX that follows `skipped` arguments, that of --database, or "" for --default. Exactly one
+// must be given.
+OrExit<std::string> selected_prefix(Cli& cli, std::size_t skipped, const std::string& usage) {
+  const std::size_t flags = (has_default_flag(cli) ? 1 : 0) + (selects_database(cli) ? 1 : 0);
+  if (flags > 1 || cli.words().size() + flags != skipped + 1) {
+    return std::unexpected(cli.usage(usage));
+  }
+  if (selects_database(cli)) return database_keyspace(cli);
+  return flags > 0 ? std::string() : cli.words().back();
 }
 
 // An AP cluster starts its Raft log at the first request for a change, even one that fails.
@@ -77,6 +86,10 @@ int list(Cli& cli) {
   const bool has_levels =
       !std::ranges::all_of(answer->result().rules, &Consistency::empty, &KeyspaceRule::consistency);
   if (has_levels) rows.back().emplace_back("CONSISTENCY");
+  const bool has_options =
+      !std::ranges::all_of(answer->result().rules, &KeyspaceOptions::empty, &KeyspaceRule::options);
+  if (has_options)
+    rows.back().insert(rows.back().end(), {"CONDITIONS", "USED", "QUOTA", "EVICTION"});
   for (const KeyspaceRule& rule : answer->result().rules) {
     rows.push_back({name_of(cli, rule), std::string(to_text(rule.mode)), merge_of(rule),
                     rule.takes().any() ? capstan::to_text(rule.takes()) : "all",
@@ -84,6 +97,15 @@ int list(Cli& cli) {
                     std::to_string(rule.epoch.value)});
     if (has_levels)
       rows.back().push_back(rule.consistency.empty() ? "-" : to_text(rule.consistency));
+    if (!has_options) continue;
+    const KeyspaceOptions& options = rule.options;
+    const std::uint64_t used = answer->result().used_bytes.at(rows.size() - 2);
+    const bool has_quota = options.quota_bytes() > 0;
+    rows.back().insert(rows.back().end(),
+                       {options.conditions ? std::string(to_text(*options.conditions)) : "-",
+                        has_quota ? std::to_string(used) : "-",
+                        has_quota ? std::to_string(options.quota_bytes()) : "-",
+                        has_quota ? std::string(to_text(options.policy())) : "-"});
   }
   return cli.finish(table(cli, std::move(rows)));
 }
@@ -170,6 +192,9 @@ OrExit<KeyspaceRule> wanted_rule(Cli& cli, const std::string& prefix) {
   const Checked<Consistency> levels = consistency_flag(cli.flags(), rule.mode);
   if (!levels) return wrong(levels.error().sentence);
   rule.consistency = *levels;
+  const auto options = wanted_options(cli);
+  if (!options) return std::unexpected(options.error());
+  rule.options = *options;
   return rule;
 }
 
@@ -241,46 +266,66 @@ int drop(Cli& cli, const KeyspaceRule& rule) {
                     : name + " was dropped; its keys remain in CP mode");
 }
 
-int set_scripts(Cli& cli, const KeyspaceRule& rule) {
-  if (cli.flags().source("consistency") == Source::kFlag) {
-    return cli.usage("set takes either --scripts or --consistency. Nothing changed.");
-  }
-  bool good = true;
-  const auto scripts = word_of<ScriptRule>(cli, "scripts", kScriptWords, good);
-  if (!scripts) return cli.usage(cli.flags().invalid("scripts", "read or write").sentence);
-  if (const auto told = announce_raft_log(cli); !told) return told.error();
-  const auto answer =
-      cli.ask_ok(KeyspaceRequest{.action = KeyspaceRequest::Action::kConfigure,
-                                 .rule = {.prefix = rule.prefix, .scripts = scripts}});
-  if (!answer) return answer.error();
-  return done(cli, *answer,
-              keyspace_name(rule.prefix) +
-                  (scripts == ScriptRule::kWrite
-                       ? " now lets scripts write in AP mode, where locks and unique IDs are unsafe"
-                       : " now lets scripts only read in AP mode"));
-}
-
-int set_levels(Cli& cli, const KeyspaceRule& rule) {
+// What `set` changes, as the rule of its request.
+OrExit<KeyspaceRule> wanted_settings(Cli& cli, const std::string& prefix) {
+  const auto wrong = [&](const std::string& why) { return std::unexpected(cli.usage(why)); };
   for (const std::string flag : {"mode", "merge", "durability", "siblings", "types"}) {
     if (cli.flags().source(flag) != Source::kFlag) continue;
-    return cli.usage("set cannot change --" + flag + ". Nothing changed.");
+    return wrong("set cannot change --" + flag + ". Nothing changed.");
   }
-  if (cli.flags().has("scripts")) return set_scripts(cli, rule);
+  const auto options = wanted_options(cli);
+  if (!options) return std::unexpected(options.error());
+  bool good = true;
+  KeyspaceRule rule{.prefix = prefix,
+                    .scripts = word_of<ScriptRule>(cli, "scripts", kScriptWords, good),
+                    .options = *options};
+  if (!rule.sets_levels() && cli.flags().source("consistency") == Source::kFlag) {
+    return wrong(rule.scripts ? "set takes either --scripts or --consistency. Nothing changed."
+                              : "set --consistency in a command of its own. Nothing changed.");
+  }
+  if (!good) return wrong(cli.flags().invalid("scripts", "read or write").sentence);
+  if (!rule.sets_levels()) return rule;
   if (!cli.flags().has("consistency")) {
-    return cli.usage(
-        "set requires --consistency=LEVELS or --scripts=RULE; the level default clears the "
-        "levels.");
+    return wrong(
+        "set requires --consistency=LEVELS, --scripts, --conditions, --quota or --eviction; the "
+        "level default clears the levels.");
   }
+  rule.consistency = cli.consistency();
+  return rule;
+}
+
+std::string settings_text(const KeyspaceRule& change) {
+  if (change.sets_levels()) {
+    return change.consistency.empty() ? " now uses the default levels of the cluster"
+                                      : " now has consistency " + to_text(change.consistency);
+  }
+  std::string text;
+  if (change.scripts) {
+    text = change.scripts == ScriptRule::kWrite
+               ? " now lets scripts write in AP mode, where locks and unique IDs are unsafe"
+               : " now lets scripts only read in AP mode";
+  }
+  if (change.options.empty()) return text;
+  text += (text.empty() ? " now has " : "; it has ") + options_text(change.options);
+  const bool warns = !change.scripts && change.options.conditions == ConditionRule::kLocal;
+  return text + (warns ? "; in AP mode, its locks and unique IDs are unsafe" : "");
+}
+
+int set_settings(Cli& cli, const std::string& prefix) {
+  if (!selects_database(cli)) {
+    if (const auto rule = find_rule(cli, prefix); !rule) return rule.error();
+  }
+  const auto change = wanted_settings(cli, prefix);
+  if (!change) return change.error();
   if (const auto told = announce_raft_log(cli); !told) return told.error();
-  const auto answer = cli.ask_ok(
-      KeyspaceRequest{.action = KeyspaceRequest::Action::kConfigure,
-                      .rule = {.prefix = rule.prefix, .consistency = cli.consistency()}});
+  if (selects_database(cli)) {
+    const auto parted = separate_database(cli, prefix, change->options);
+    if (!parted) return parted.error();
+  }
+  const auto answer =
+      cli.ask_ok(KeyspaceRequest{.action = KeyspaceRequest::Action::kConfigure, .rule = *change});
   if (!answer) return answer.error();
-  return done(
-      cli, *answer,
-      keyspace_name(rule.prefix) + (cli.consistency().empty()
-                                        ? " now uses the default levels of the cluster"
-                                        : " now has consistency " + to_text(cli.consistency())));
+  return done(cli, *answer, keyspace_name(prefix) + settings_text(*change));
 }
 
 int drop_orphans(Cli& cli, const KeyspaceRule& rule) {
@@ -299,7 +344,8 @@ int show(Cli& cli, const KeyspaceRule& rule) {
               (rule.merge == MergeRule::kNone ? "" : ", merge rule " + merge_of(rule)) +
               (rule.siblings ? ", siblings: " + std::string(to_text(*rule.siblings)) : "") +
               (rule.consistency.empty() ? "" : ", consistency " + to_text(rule.consistency)) +
-              (rule.scripts == ScriptRule::kWrite ? ", scripts: write" : "") + ", epoch " +
+              (rule.scripts == ScriptRule::kWrite ? ", scripts: write" : "") +
+              (rule.options.empty() ? "" : ", " + options_text(rule.options)) + ", epoch " +
               std::to_string(rule.epoch.value) + "\n");
     const auto alone = rule.mode == Mode::kCp ? orphans_text(cli, rule) : std::string();
     if (!alone) return alone.error();
@@ -547,12 +593,11 @@ int see_it_through(Cli& cli, const KeyspaceRule& begun) {
 }
 
 // Keys that are there already go into AP mode with it.
-int create(Cli& cli, const std::string& prefix) {
-  const auto wanted = wanted_rule(cli, prefix);
-  if (!wanted) return wanted.error();
+int create(Cli& cli, const KeyspaceRule& wanted) {
+  const std::string& prefix = wanted.prefix;
   if (const auto told = announce_raft_log(cli); !told) return told.error();
   const auto answer =
-      cli.ask_ok(KeyspaceRequest{.action = KeyspaceRequest::Action::kCreate, .rule = *wanted});
+      cli.ask_ok(KeyspaceRequest{.action = KeyspaceRequest::Action::kCreate, .rule = wanted});
   if (!answer) return answer.error();
   // The reply has the rule as it was created. A later query may find the switch finished already.
   if (const auto* created = std::get_if<KeyspacesResult>(&answer->reply.body)) {
@@ -560,29 +605,39 @@ int create(Cli& cli, const std::string& prefix) {
     if (rule != created->rules.end() && rule->is_changing()) return see_it_through(cli, *rule);
   }
   return done(cli, *answer,
-              printable(prefix) + (wanted->mode == Mode::kCp
+              printable(prefix) + (wanted.mode == Mode::kCp
                                        ? " created in CP mode: writes require a quorum"
                                        : " created in AP mode: every node accepts writes"));
 }
 
-int switch_mode_command(Cli& cli) {
-  const std::optional<std::string> prefix = selected_prefix(cli, 0);
-  if (!prefix) {
-    return cli.usage(
-        "expected a keyspace and its new mode: capstan switch-mode likes/ --mode=cp. Use --default "
-        "instead of the prefix for the keys outside all keyspaces.");
-  }
+// The log refuses a switch to the current mode, so the other settings of that request are repeated.
+int keep_mode(Cli& cli, const KeyspaceRule& rule, const KeyspaceOptions& options) {
+  if (rule.options.with(options) == rule.options) return see_it_through(cli, rule);
+  const auto answer =
+      cli.ask_ok(KeyspaceRequest{.action = KeyspaceRequest::Action::kConfigure,
+                                 .rule = {.prefix = rule.prefix, .options = options}});
+  return answer ? see_it_through(cli, rule) : answer.error();
+}
+
+// A database that has no keyspace yet gets one.
+int switch_mode(Cli& cli, const std::string& prefix) {
   if (cli.flags().has("consistency") && cli.consistency().empty()) {
     return cli.usage("a switch cannot clear the levels; use capstan keyspace set " +
-                     keyspace_argument(*prefix) + " --consistency=default.");
+                     keyspace_argument(prefix) + " --consistency=default.");
   }
-  auto wanted = wanted_rule(cli, *prefix);
+  auto wanted = wanted_rule(cli, prefix);
   if (!wanted) return wanted.error();
   if (const auto taken = take_without(cli, *wanted); !taken) return taken.error();
-  const auto there = find_rule(cli, wanted->prefix);
+  auto there = selects_database(cli) ? enclosing_rule(cli, prefix) : find_rule(cli, prefix);
   if (!there) return there.error();
+  const bool is_new = std::exchange(there->prefix, prefix) != prefix;
   if (cli.flags().on("dry-run")) return dry_run(cli, *there, *wanted);
+  if (is_new && wanted->without.empty()) return create(cli, *wanted);
   if (const auto told = announce_raft_log(cli); !told) return told.error();
+  if (selects_database(cli)) {
+    const auto parted = separate_database(cli, prefix, wanted->options);
+    if (!parted) return parted.error();
+  }
   const auto begun =
       cli.ask(KeyspaceRequest{.action = KeyspaceRequest::Action::kSwitch, .rule = *wanted});
   if (!begun) return begun.error();
@@ -594,13 +649,21 @@ int switch_mode_command(Cli& cli) {
     const bool merges_so =
         cli.flags().text("merge").empty() || (now && now->merge == wanted->merge);
     if (begun->reply.reason == Reason::kInvalid && same && merges_so) {
-      return see_it_through(cli, *now);
+      return keep_mode(cli, *now, wanted->options);
     }
     return cli.refuse(*begun, false);
   }
   const auto& rules = std::get<KeyspacesResult>(begun->reply.body).rules;
   const auto rule = std::ranges::find(rules, wanted->prefix, &KeyspaceRule::prefix);
   return see_it_through(cli, rule == rules.end() ? *there : *rule);
+}
+
+int switch_mode_command(Cli& cli) {
+  const auto prefix = selected_prefix(
+      cli, 0,
+      "expected a keyspace and its new mode: capstan switch-mode likes/ --mode=cp. Use --default "
+      "instead of the prefix for the keys outside all keyspaces, or --database=N.");
+  return prefix ? switch_mode(cli, *prefix) : prefix.error();
 }
 
 int keyspace_command(Cli& cli) {
@@ -612,20 +675,25 @@ int keyspace_command(Cli& cli) {
   if (verb == "stats" && words.size() == 1) return scores(cli);
   const std::set<std::string_view> about_one{"show",          "reports",      "drop", "orphans",
                                              "merge-orphans", "drop-orphans", "set"};
-  const std::optional<std::string> prefix = selected_prefix(cli, 1);
-  if ((verb != "create" && !about_one.contains(verb)) || !prefix) {
-    return cli.usage(
-        "expected one of: list, stats, create PREFIX --mode=cp|ap, "
-        "show|set|reports|drop|orphans|merge-orphans|drop-orphans PREFIX.");
-  }
+  const std::string usage =
+      "expected one of: list, stats, create PREFIX --mode=cp|ap, "
+      "show|set|reports|drop|orphans|merge-orphans|drop-orphans PREFIX.";
+  if (verb != "create" && !about_one.contains(verb)) return cli.usage(usage);
+  const auto prefix = selected_prefix(cli, 1, usage);
+  if (!prefix) return prefix.error();
+  if (verb == "create" && selects_database(cli)) return switch_mode(cli, *prefix);
   if (selects_default(cli) && (verb == "create" || verb == "drop")) {
     return cli.usage(verb + " requires a PREFIX; the default keyspace always exists.");
   }
-  if (verb == "create") return create(cli, *prefix);
-  const auto rule = find_rule(cli, *prefix);
+  if (verb == "create") {
+    const auto wanted = wanted_rule(cli, *prefix);
+    return wanted ? create(cli, *wanted) : wanted.error();
+  }
+  if (verb == "set") return set_settings(cli, *prefix);
+  const bool may_inherit = verb == "show" && selects_database(cli);
+  const auto rule = may_inherit ? enclosing_rule(cli, *prefix) : find_rule(cli, *prefix);
   if (!rule) return rule.error();
   if (verb == "show") return show(cli, *rule);
-  if (verb == "set") return set_levels(cli, *rule);
   if (verb == "reports") return print_certificates(cli, rule->prefix);
   if (verb == "drop") return drop(cli, *rule);
   if (verb == "orphans") return list_orphans(cli, *rule);
@@ -646,11 +714,12 @@ extern const Subcommand kKeyspaceCommand = {
 
     capstan keyspace create likes/ --mode=ap --merge=counter
     capstan keyspace set --default --consistency=quorum
+    capstan keyspace set --database=0 --quota=1GiB --eviction=allkeys-lru
 
     list            list the keyspaces
     create          create a keyspace, migrating existing keys
     show            show its replicas
-    set             set --consistency or --scripts
+    set             set its levels, scripts, conditions, quota or eviction
     reports         show its migration reports (alias: certificates)
     stats           count write outcomes per keyspace (alias: scores)
     drop            remove it; an AP keyspace also loses its keys
@@ -673,6 +742,7 @@ extern const Subcommand kSwitchModeCommand = {
 
     capstan switch-mode likes/ --mode=cp --dry-run
     capstan switch-mode --default --mode=ap    the keys outside all keyspaces
+    capstan switch-mode --database=1 --mode=cp
 
 Writes pause briefly, and no acknowledged write is lost. The command prints a
 migration report. A switch to CP fails if a member is unreachable, unless

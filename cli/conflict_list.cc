@@ -44,6 +44,9 @@ class LogUnion {
         return !epoch_ && reason != Reason::kTimeout && reason != Reason::kRecovering;
       }
       dropped = std::max(dropped, page->dropped);
+      for (const auto& [key, first, second] : page->conditions) {
+        conditions.emplace(key, std::min(first, second), std::max(first, second));
+      }
       if (page->conflicts.empty()) return true;
       after = page->conflicts.back().number;
       for (Conflict& conflict : page->conflicts) add(std::move(conflict));
@@ -53,6 +56,7 @@ class LogUnion {
 
   // By epoch, ID and row.
   std::map<std::tuple<std::uint64_t, std::string, std::string>, Conflict> entries;
+  std::set<std::tuple<std::string, std::string, std::string>> conditions;
   std::uint64_t dropped = 0;
   std::optional<ApiAnswer> refusal;
 
@@ -139,6 +143,8 @@ OrExit<ConflictList> read_conflicts(Cli& cli) {
     }
     for (auto& [key, conflict] : log.entries)
       list.entries.emplace(std::get<1>(key), std::move(conflict));
+    for (const auto& [key, first, second] : log.conditions)
+      list.conditions.push_back({key, first, second});
     list.dropped += log.dropped;
   }
   drop_unnamed_twins(list.entries);

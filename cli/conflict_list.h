@@ -16,6 +16,8 @@ struct ConflictList {
   std::multimap<std::string, Conflict> entries;
   std::uint64_t dropped = 0,
                 evicted = 0;  // entries without their values, and entries that are gone
+  // Both replicas of a pair have accepted a conditional write. Each pair is listed once.
+  std::vector<ConditionConflict> conditions = {};
 };
 
 // Obeys --keyspace, and says which members have not answered.

@@ -91,7 +91,7 @@ class PageCopy {
     return value.bytes() <= kCommandBytes &&
            value.key.size() + longest_member(*value.type, value.words).size() <= kNameBytes &&
            !task_.same_expiry(value.expiry_ms, kUnfinishedExpiryMs) &&
-           !find_obstacle(task_, value, value.bytes());
+           !find_obstacle(task_, value, value.bytes(), value.bytes());
   }
 
   void copy_each(const Task& task, const std::vector<KnownKey>& keys) const {

@@ -107,7 +107,9 @@ class KeyCopy {
     constexpr std::size_t kExpiryBytes = 32;  // the other words of begin_key()
     const std::size_t bytes = largest_bytes_ + (needs_mark() ? 3 : 1) * value_.key.size() +
                               (needs_mark() || expires() ? kExpiryBytes : 0);
-    if (auto obstacle = find_obstacle(task_, value_, bytes)) {
+    std::size_t longest = 0;
+    for (const std::string& word : largest_arguments_) longest = std::max(longest, word.size());
+    if (auto obstacle = find_obstacle(task_, value_, bytes, longest)) {
       return KeyResult{Verdict::kUnsupported, *std::move(obstacle)};
     }
     const Value other = read_value(task_.target, value_.key);
@@ -237,7 +239,7 @@ bool needs_increment(const Task& task, const Value& value) {
 }
 
 std::optional<std::string> find_obstacle(const Task& task, const Value& value,
-                                         std::size_t command_bytes) {
+                                         std::size_t command_bytes, std::size_t argument_bytes) {
   const KeyspaceRule* keyspace = task.target.keyspace_of(value.key);
   if (keyspace == nullptr) return std::nullopt;
   const KeyType type = value.type->id;
@@ -251,9 +253,13 @@ std::optional<std::string> find_obstacle(const Task& task, const Value& value,
   }
   if (keyspace->mode != Mode::kAp) return std::nullopt;
   if (type == KeyType::kStream) return "a stream requires CP mode";
-  if (command_bytes <= kRequestBytesMax) return std::nullopt;
-  return "a write has " + std::to_string(command_bytes) + " bytes; the limit in AP mode is " +
-         std::to_string(kRequestBytesMax);
+  const bool has_large_values =
+      task.target.info().number("capstan_cluster_version") >= number_of(ClusterVersion::k5);
+  const std::size_t bytes = has_large_values ? argument_bytes : command_bytes;
+  const std::size_t limit = has_large_values ? kValueBytesMax : kRequestBytesMax;
+  if (bytes <= limit) return std::nullopt;
+  return "a write has " + std::to_string(bytes) + " bytes; the limit in AP mode is " +
+         std::to_string(limit);
 }
 
 KnownKey::KnownKey(const Value& value) : name(value.key) {

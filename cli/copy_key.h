@@ -54,9 +54,9 @@ struct KeyResult {
 };
 
 // Returns why a Capstan target cannot hold a readable value, as far as its keyspaces show that.
-// `command_bytes` is the size of the largest command.
+// `command_bytes` is the size of the largest command, and `argument_bytes` of its longest argument.
 std::optional<std::string> find_obstacle(const Task& task, const Value& value,
-                                         std::size_t command_bytes);
+                                         std::size_t command_bytes, std::size_t argument_bytes);
 // True if the target accepts this string only through INCRBY.
 bool needs_increment(const Task& task, const Value& value);
 

@@ -16,7 +16,12 @@ std::optional<std::int64_t> amount_of(const std::string& text) {
   const auto amount = integer(text);
   return amount && *amount > 0 && *amount <= kMost ? amount : std::nullopt;
 }
-DataResult no_amount() { return error("ERR the amount must be an integer from 1 to 2^53"); }
+// An amount above the limit refuses the whole request, as a sum above it does.
+DataResult no_amount(const DataStore& store, const std::string& text) {
+  const bool is_too_large = store.context().version_5() && !text.empty() && text.front() != '0' &&
+                            text.find_first_not_of("0123456789") == std::string::npos;
+  return (is_too_large ? limit_error : error)("ERR the amount must be an integer from 1 to 2^53");
+}
 
 }  // namespace
 
@@ -52,7 +57,7 @@ DataResult bounded_add(DataStore& store, const Args& args) {
   const Elements key(store, args[1], DataType::kRegister);
   if (!key.usable()) return wrong_type();
   const auto amount = amount_of(args[2]);
-  if (!amount) return no_amount();
+  if (!amount) return no_amount(store, args[2]);
   const escrow::Balance now = escrow::balance(parts_of(store, args[1]), store.context().member());
   if (now.total > kMost - *amount)
     return limit_error("ERR refused: the counter would exceed 2^53. Not applied");
@@ -70,7 +75,7 @@ DataResult bounded_take(DataStore& store, const Args& args) {
   const Elements key(store, args[1], DataType::kRegister);
   if (!key.usable()) return wrong_type();
   const auto amount = amount_of(args[2]);
-  if (!amount) return no_amount();
+  if (!amount) return no_amount(store, args[2]);
   const Parts parts = parts_of(store, args[1]);
   const escrow::Balance now = escrow::balance(parts, store.context().member());
   if (now.total < *amount) {

@@ -129,6 +129,10 @@ class MeteredStore final : public DataStore {
     require(budget_.write(key.size()));
     store_.clear(key);
   }
+  void evict(const std::string& key) override {
+    require(budget_.write(key.size()));
+    store_.evict(key);
+  }
 
   void charge_work(std::size_t bytes) const override { require(budget_.read(bytes)); }
   void charge_memory(std::size_t bytes) const override { require(budget_.hold(bytes)); }

@@ -12,6 +12,7 @@
 #include "core/util/limits.h"
 #include "core/util/sliced_containers.h"
 #include "datatypes/batch_read.h"
+#include "datatypes/bitmap_commands.h"
 #include "datatypes/data_bounded.h"
 #include "datatypes/data_elements.h"
 #include "datatypes/data_expiry.h"
@@ -26,12 +27,15 @@
 #include "datatypes/data_scores.h"
 #include "datatypes/data_sets.h"
 #include "datatypes/data_sketch.h"
+#include "datatypes/eviction_commands.h"
 #include "datatypes/glob.h"
+#include "datatypes/key_listing.h"
 #include "datatypes/key_removal.h"
 #include "datatypes/list_commands.h"
 #include "datatypes/name_index.h"
 #include "datatypes/redelivery.h"
 #include "datatypes/request_budget.h"
+#include "datatypes/scan_commands.h"
 #include "datatypes/script_call.h"
 #include "datatypes/stream_commands.h"
 
@@ -113,18 +117,11 @@ DataResult hincrbyfloat(DataStore& store, const Args& args) {
   return add_fraction(store, hash.at(args[2]), args[3], "ERR hash value is not a float");
 }
 
-DataResult too_long_string(std::size_t bytes) {
-  constexpr std::size_t kRedisStringBytesMax = std::size_t{512} << 20;
-  const auto refuse = bytes > kRedisStringBytesMax ? error : limit_error;
-  return refuse("ERR string exceeds maximum allowed size of " + std::to_string(kRequestBytesMax) +
-                " bytes");
-}
-
 DataResult append(DataStore& store, const Args& args) {
   std::optional<std::string> old = store.get(args[1]);
   if (!old && has_collection(store, args[1])) return not_a_string(store, args[1]);
   std::string value = std::move(old).value_or("") + args[2];
-  if (value.size() > kRequestBytesMax) return too_long_string(value.size());
+  if (auto refusal = check_string_size(store, value.size())) return *std::move(refusal);
   const std::size_t size = value.size();
   put_keeping_moment(store, args[1], std::move(value));
   return number(size);
@@ -139,7 +136,7 @@ DataResult setrange(DataStore& store, const Args& args) {
   std::string value = std::move(old).value_or("");
   if (args[3].empty()) return number(value.size());
   const auto at = static_cast<std::size_t>(*offset);
-  if (at + args[3].size() > kRequestBytesMax) return too_long_string(at + args[3].size());
+  if (auto refusal = check_string_size(store, at + args[3].size())) return *std::move(refusal);
   value.resize(std::max(value.size(), at + args[3].size()));
   value.replace(at, args[3].size(), args[3]);
   const std::size_t size = value.size();
@@ -161,7 +158,7 @@ DataResult getdel(DataStore& store, const Args& args) {
 
 DataResult msetnx(DataStore& store, const Args& args) {
   if (args.size() % 2 == 0) return error("ERR wrong number of arguments for 'msetnx' command");
-  if (!store.context().decides()) return cannot_decide();
+  if (!store.context().begin_condition(args[1])) return cannot_decide();
   for (std::size_t i = 1; i < args.size(); i += 2) {
     if (store.has(args[i]) || has_collection(store, args[i])) return number(0);
   }
@@ -211,81 +208,12 @@ DataResult type(DataStore& store, const Args& args) {
 
 constexpr std::size_t kListPatternAt = 4, kPartPatternAt = 5;
 
-// Returns the pairs unfiltered, unless matching their names would exceed the limit of a pattern.
-DataResult checked_listing(const DataStore& store, std::vector<DataResult> pairs,
-                           std::span<const std::string> pattern) {
-  if (pattern.empty()) return {std::move(pairs)};
-  if (pattern.size() > 1) return error("ERR syntax error");
-  GlobMatcher glob(pattern.front());
-  for (std::size_t i = 0; i < pairs.size(); i += 2) {
-    const auto& name = std::get<std::string>(pairs[i].value);
-    store.charge_work(name.size());
-    glob.matches(name);
-    if (glob.exceeded()) return limit_error(GlobMatcher::limit_error());
-    SlicedTask::count_work(1 + name.size() / kBytesPerWork);
-  }
-  return {std::move(pairs)};
-}
-
-std::vector<DataResult> list_by_index(const DataStore& store, const KeyIndex& index,
-                                      ByteView from, ByteView to, std::size_t limit) {
-  std::vector<DataResult> all;
-  std::exception_ptr thrown;  // by an exceeded budget; it must not pass through an engine's scan
-  if (const BatchRead* read = store.context().batch_read) read->before_scan(store, std::nullopt);
-  index.each_key(from, to, [&](ByteView key, std::string_view type) {
-    try {
-      store.charge_work(kLookupCost + key.size());
-      if (type.empty()) return true;
-      store.charge_memory(kElementCost + key.size());
-      all.push_back({std::string(key)});
-      all.push_back({std::string(type)});
-      return all.size() < 2 * limit;
-    } catch (...) {
-      thrown = std::current_exception();
-      return false;
-    }
-  });
-  if (thrown) std::rethrow_exception(thrown);
-  return all;
-}
-
 // LIST from to limit [pattern]: keys and their types, in turns. `to` empty: to the end.
 DataResult list(DataStore& store, const Args& args) {
-  const std::string &from = args[1], &to = args[2];
   const auto limit = static_cast<std::size_t>(integer(args[3]).value_or(0));
-  std::map<std::string, std::string_view> keys;
   if (limit == 0) return {std::vector<DataResult>()};
-  if (const KeyIndex* index = store.context().key_index) {
-    return checked_listing(store, list_by_index(store, *index, from, to, limit),
-                           std::span(args).subspan(kListPatternAt));
-  }
-  const std::string end(kElementArea);
-  store.names(from, to.empty() ? end : std::min(to, end), [&](ByteView key) {
-    if (!store.context().expires() || !has_ended(store, std::string(key)))
-      keys.emplace(key, "string");
-    return keys.size() < limit;
-  });
-  std::string last;
-  std::size_t seen = 0;
-  const auto take_collection = [&](ByteView name, ByteView) {
-    Collection found = collection_of(name);
-    if (!is_client_collection(name) || has_ended(store, found.key)) return true;
-    if (found.generation != generation_of(store, found.key)) return true;
-    if (found.key != last) ++seen;
-    if (seen > limit) return false;
-    store.charge_memory(kRowCost + found.key.size());
-    keys.emplace(last = std::move(found.key), name_of(found.type));
-    return true;
-  };
-  store.scan_index(Space::kTally, collections_from(from), to.empty() ? "" : collections_from(to),
-                   false, take_collection);
-  std::vector<DataResult> all;
-  for (const auto& [key, type] : keys) {
-    if (all.size() == 2 * limit) break;
-    all.push_back({key});
-    all.push_back({std::string(type)});
-  }
-  return checked_listing(store, std::move(all), std::span(args).subspan(kListPatternAt));
+  return checked_listing(store, list_keys(store, args[1], args[2], limit),
+                         std::span(args).subspan(kListPatternAt));
 }
 
 // FLUSH from to: deletes the first keys of a range, with a bounded amount of work. Returns the
@@ -368,7 +296,9 @@ DataResult hset(DataStore& store, const Args& args) { return set_fields(store, a
 DataResult hmset(DataStore& store, const Args& args) { return set_fields(store, args, false); }
 
 DataResult hsetnx(DataStore& store, const Args& args) {
-  if (!store.context().decides()) return cannot_decide();
+  if (!store.context().begin_condition(args[1], DataContext::Scope::kElement)) {
+    return cannot_decide();
+  }
   const Elements hash(store, args[1], DataType::kHash);
   if (!hash.usable()) return wrong_type();
   const std::string name = hash.at(args[2]);
@@ -572,11 +502,30 @@ constexpr std::array kCommands = std::to_array<DataCommand>({
 });
 static_assert(std::ranges::is_sorted(kCommands, {}, &DataCommand::name));
 
+// Most results prove that their key exists. The other lookups decide nothing, so they are free.
+void count_lookups(const DataStore& store, const DataCommand& command, const Args& args,
+                   DataResult& result) {
+  const auto* count = std::get_if<std::int64_t>(&result.value);
+  const auto* text = std::get_if<std::string>(&result.value);
+  const bool exists = command.last_key == command.first_key &&
+                      ((count != nullptr && *count > 0) || (text != nullptr && !text->empty()) ||
+                       std::holds_alternative<double>(result.value));
+  const DataStore& rows = store.unmetered();
+  command.each_key(args, [&](const std::string& key) {
+    const bool is_hit =
+        exists || (!is_element(key) && (has_collection(rows, key) || rows.has(key)));
+    std::uint16_t& lookups = is_hit ? result.lookups.hits : result.lookups.misses;
+    if (lookups < UINT16_MAX) ++lookups;
+  });
+}
+
 }  // namespace
 
 bool EngineStore::lacks_generation(const std::string& /*key*/) const {
   return !may_have_generations(table());
 }
+
+void EngineStore::evict(const std::string& key) { remove_key(*this, key); }
 
 void EngineStore::scan_index(Space space, ByteView from, ByteView to, bool backwards,
                              const Visitor& visit) const {
@@ -627,7 +576,8 @@ std::span<const DataCommand> data_commands() {
   static const std::vector<DataCommand> all = [] {
     std::vector<DataCommand> merged(kCommands.begin(), kCommands.end());
     for (const auto more :
-         {list_commands(), redelivery_commands(), script_commands(), stream::commands()}) {
+         {list_commands(), redelivery_commands(), script_commands(), stream::commands(),
+          bitmap_commands(), eviction_commands(), scan_commands()}) {
       merged.insert(merged.end(), more.begin(), more.end());
     }
     std::ranges::sort(merged, {}, &DataCommand::name);
@@ -682,6 +632,7 @@ DataResult run_data(DataStore& store, const DataRequest& request) {
     });
   }
   DataResult result = command->run(store, visible ? *visible : request.args);
+  if (!writes) count_lookups(store, *command, visible ? *visible : request.args, result);
   if (clears && command->kind != DataCommand::Kind::kAdds) {
     command->each_key(request.args, [&](const std::string& key) {
       clear_metadata_if_empty(store, key, may_have_ttl);

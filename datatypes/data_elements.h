@@ -49,7 +49,15 @@ inline DataResult number(std::size_t count) { return {static_cast<std::int64_t>(
 inline DataResult cannot_decide() {
   return needs_cp(
       "ERR refused: conditional writes require CP mode. In AP mode another replica could accept a "
-      "conflicting write concurrently. Not applied. Omit the condition, or use CP mode");
+      "conflicting write concurrently. Not applied. Omit the condition, use CP mode, or let each "
+      "replica decide with --conditions=local");
+}
+inline std::optional<DataResult> check_string_size(const DataStore& store, std::size_t bytes) {
+  constexpr std::size_t kRedisStringBytesMax = std::size_t{512} << 20;
+  const std::size_t limit = store.context().string_bytes_max();
+  if (bytes <= limit) return std::nullopt;
+  const auto refuse = bytes > kRedisStringBytesMax ? error : limit_error;
+  return refuse("ERR string exceeds maximum allowed size of " + std::to_string(limit) + " bytes");
 }
 inline DataResult optional(std::optional<std::string> value) {
   return value ? DataResult{std::move(*value)} : DataResult{};

@@ -90,7 +90,7 @@ std::uint64_t expiring_keys(const Table& table) {
 }
 
 void end_key(DataStore& store, const std::string& key) {
-  remove_key(store, key, RemovalCause::kExpiry);
+  if (remove_key(store, key, RemovalCause::kExpiry)) store.context().count_expiry();
 }
 
 bool end_some(DataStore& store, const std::string& key, std::size_t& left) {
@@ -103,6 +103,12 @@ bool end_some(DataStore& store, const std::string& key, std::size_t& left) {
 
 void stay(DataStore& store, const std::string& key) {
   if (store.context().expires() && store.has(expiry_name(key))) store.erase(expiry_name(key));
+}
+
+// A CP store records an erased TTL for WATCH, which the put makes unnecessary.
+void drop_ttl_for_put(DataStore& store, const std::string& key) {
+  if (!store.context().decides() || !store.context().version_5()) return stay(store, key);
+  if (store.context().expires() && store.has(expiry_name(key))) store.drop(expiry_name(key));
 }
 
 void put_keeping_moment(DataStore& store, const std::string& key, std::string value) {
@@ -146,7 +152,9 @@ DataResult end(DataStore& store, const Args& args) {
       if (is_client_collection(key)) {
         reclaim(store, key, reclaimed_rows);
       } else if (has_ended(store, key)) {
-        remove_key(store, key, RemovalCause::kExpiry, inline_rows);
+        if (remove_key(store, key, RemovalCause::kExpiry, inline_rows)) {
+          store.context().count_expiry();
+        }
       }
     }
     return {DataWord{"OK"}};
@@ -178,7 +186,7 @@ DataResult set(DataStore& store, const Args& args) {
       return error("ERR syntax error");
     }
   }
-  if ((if_absent || if_there) && !store.context().decides()) return cannot_decide();
+  if ((if_absent || if_there) && !store.context().begin_condition(key)) return cannot_decide();
   std::optional<std::string> old = store.get(key);
   if (get && !old && has_collection(store, key)) return not_a_string(store, key);
   const bool there = old || has_collection(store, key);
@@ -194,7 +202,7 @@ DataResult set(DataStore& store, const Args& args) {
   if (keeps_moment) {
     put_keeping_moment(store, key, args[2]);
   } else {
-    if (!moment) stay(store, key);
+    if (!moment) drop_ttl_for_put(store, key);
     store.put(key, args[2]);
     if (moment) set_deadline(store, key, *moment);
   }
@@ -205,7 +213,7 @@ DataResult pexpire(DataStore& store, const Args& args) {
   const std::string& key = args[1];
   const auto moment = deadline_of(store, args[2], args[0] == "pexpireat");
   if (!moment) return no_such_time();
-  if (args.size() > 3 && !store.context().decides()) return cannot_decide();
+  if (args.size() > 3 && !store.context().begin_condition(key)) return cannot_decide();
   if (!store.has(key) && !has_collection(store, key)) {
     if (*moment <= store.context().earliest_now()) supersede_key(store, key);
     return number(0);

@@ -28,6 +28,8 @@ void end_key(DataStore& store, const std::string& key);
 bool end_some(DataStore& store, const std::string& key, std::size_t& left);
 // It was written anew: it does not end by itself any more.
 void stay(DataStore& store, const std::string& key);
+// The same before the key's string is replaced.
+void drop_ttl_for_put(DataStore& store, const std::string& key);
 // The same of strings that are deleted.
 void forget_moments(DataStore& store, const KeyBounds& bounds);
 // It ends when it did before.

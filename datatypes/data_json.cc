@@ -322,7 +322,10 @@ DataResult written(DataStore& store, const Args& args, bool merges) {
   if (!place) return error(place.error());
   const auto value = read_value(args[3], place->depth);
   if (!value) return value.error();
-  if ((if_absent || if_there) && !store.context().decides()) return cannot_decide();
+  if ((if_absent || if_there) &&
+      !store.context().begin_condition(args[1], DataContext::Scope::kElement)) {
+    return cannot_decide();
+  }
   Document document(store, args[1]);
   if (!document.usable()) return wrong_type();
   if (!place->in_array.empty()) return in_an_array();

@@ -63,7 +63,7 @@ DataResult copy(DataStore& store, const Args& args) {
   const bool replaces = args.size() == 4 && is(args[3], "replace");
   if (args.size() > 3 && !replaces) return error("ERR syntax error");
   if (args[1] == args[2]) return error("ERR source and destination objects are the same");
-  if (!replaces && !store.context().decides()) return cannot_decide();
+  if (!replaces && !store.context().begin_condition(args[2])) return cannot_decide();
   if (!has_any(store, args[1]) || (!replaces && has_any(store, args[2]))) return number(0);
   if (auto no = put_under(store, args[1], args[2])) return *std::move(no);
   return number(1);
@@ -79,7 +79,7 @@ DataResult rename(DataStore& store, const Args& args) {
 }
 
 DataResult renamenx(DataStore& store, const Args& args) {
-  if (!store.context().decides()) return cannot_decide();
+  if (!store.context().begin_condition(args[2])) return cannot_decide();
   if (!has_any(store, args[1])) return no_such_key();
   if (has_any(store, args[2])) return number(0);
   if (auto no = put_under(store, args[1], args[2])) return *std::move(no);

@@ -225,8 +225,10 @@ DataResult zadd(DataStore& store, const Args& args) {
   if (adds && args.size() - first > 2) {
     return error("ERR INCR option supports a single increment-element pair");
   }
-  if ((if_absent || if_there || if_greater || if_less) && !store.context().decides())
+  if ((if_absent || if_there || if_greater || if_less) &&
+      !store.context().begin_condition(args[1], DataContext::Scope::kElement)) {
     return cannot_decide();
+  }
   std::vector<double> scores;
   for (std::size_t i = first; i < args.size(); i += 2) {
     const auto score = score_of(args[i]);

@@ -17,6 +17,7 @@
 
 #include "core/storage/table.h"
 #include "core/util/check.h"
+#include "core/util/limits.h"
 #include "crdt/amount.h"
 #include "crdt/sequence.h"
 
@@ -30,8 +31,15 @@ class DataContext {
  public:
   virtual ~DataContext() = default;
 
-  // Whether a condition that holds here holds on every replica. Otherwise conditions are refused.
+  // What a condition depends on.
+  enum class Scope : std::uint8_t { kKey, kElement };
+
+  // Whether a condition that holds here holds on every replica.
   virtual bool decides() const = 0;
+  // Whether the command may evaluate a condition on this key. If so, its writes are conditional.
+  virtual bool begin_condition(ByteView /*key*/, Scope /*scope*/ = Scope::kKey) {
+    return decides();
+  }
   // Whether DataStore::add_up_to() writes an increment that merges with concurrent ones.
   virtual bool merges_floats() const { return false; }
   // Whether DataStore::remove_later() can be used.
@@ -44,7 +52,9 @@ class DataContext {
 
   // From cluster version 4, a member may have kMemberBytesMax, and JSON.GET formats its reply.
   virtual bool version_4() const { return false; }
+  virtual bool version_5() const { return false; }
   virtual bool has_streams() const { return false; }
+  std::size_t string_bytes_max() const { return version_5() ? kValueBytesMax : kRequestBytesMax; }
 
   // Whether any key has a TTL (datatypes/expiry.h).
   virtual bool expires() const = 0;
@@ -71,6 +81,8 @@ class DataContext {
 
   // The collections of a key were retired, which clients see as a deletion or an expiry.
   virtual void retired(const std::string& /*key*/, bool /*expired*/) {}
+  // The command has removed an expired key.
+  virtual void count_expiry() {}
   // Names the keyspace event of the list rows that change next. Empty: it follows from each row.
   virtual void name_list_event(std::string_view /*event*/) {}
 
@@ -132,6 +144,8 @@ class DataStore {
   // Deletes a whole key in one write, with its TTL and its expired contents (crdt/key/key.h). This
   // must precede the command's other writes to the key.
   virtual void clear(const std::string& key) = 0;
+  // Removes an existing key to make room. It ends the key as an expiry does.
+  virtual void evict(const std::string& key) = 0;
 
   // A command charges only the time and memory that it needs beyond the rows that it reads.
   virtual void charge_work(std::size_t bytes) const = 0;
@@ -163,6 +177,7 @@ class EngineStore : public DataStore, public DataContext {
   void reclaim(const std::string& name) override { end(name); }
   void remove_later(const std::string& /*key*/) override {}
   void clear(const std::string& /*key*/) override { CAPSTAN_ASSERT(false); }
+  void evict(const std::string& key) override;
 
   void charge_work(std::size_t /*bytes*/) const override {}
   void charge_memory(std::size_t /*bytes*/) const override {}

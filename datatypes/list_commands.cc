@@ -158,7 +158,9 @@ DataResult push(DataStore& store, const Args& args) {
 
 template <End kEnd>
 DataResult push_if_exists(DataStore& store, const Args& args) {
-  if (!store.context().decides()) return cannot_decide();
+  if (!store.context().begin_condition(args[1], DataContext::Scope::kElement)) {
+    return cannot_decide();
+  }
   const ListRows list(store, args[1]);
   if (!list.usable()) return wrong_type();
   return list.size() == 0 ? number(0) : push<kEnd>(store, args);

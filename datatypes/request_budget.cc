@@ -82,7 +82,7 @@ bool RequestBudget::check_row(ByteView name, std::size_t value_bytes) {
     fits = fits_row_name(collection, name.size() - collection.size(), limits_.version_4);
   }
   return require(fits, Limit::kName) &&
-         require(value_bytes <= limits_.input.request_bytes, Limit::kValue);
+         require(value_bytes <= limits_.value_bytes(), Limit::kValue);
 }
 
 std::uint64_t RequestBudget::instructions_max() const {
@@ -135,7 +135,7 @@ Refusal RequestBudget::refusal() const {
     case Limit::kNone:
       break;
   }
-  return over("stored value", limits_.input.request_bytes, ". Not applied.");
+  return over("stored value", limits_.value_bytes(), ". Not applied.");
 }
 
 bool has_several_commands(const TxnRequest& txn) {

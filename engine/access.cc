@@ -57,7 +57,7 @@ Denied AccessCheck::operator()(const DataRequest& r) const {
   if (rules_ < ClusterVersion::k2) return version_1_command(r);
   const DataCommand* command = command_of(r);
   if (command == nullptr) return auth_.must_be_root(who_);
-  if (command->name == "list") {
+  if (command->first_key == 0 && command->kind == DataCommand::Kind::kReads) {
     KeyRange range = listed_range(r);
     if (range.key.empty()) range.key.push_back('\0');
     return auth_.must_read(who_, range);

@@ -86,6 +86,9 @@ struct EngineConfig {
   std::size_t learners_max = 1;  // CP: applies while this member is the leader
   std::string jwt_key = {};      // see Tokens
   CompactionRule auto_compaction;
+  Micros redis_history_retention = 10 * kSecond;      // CP: 0 keeps it until a compaction
+  std::uint64_t redis_history_bytes_min = 1 << 20;    // CP: less is not worth a sweep
+  ConditionRule conditions = ConditionRule::kRefuse;  // AP: unless the keyspace sets them
   std::uint64_t quota_bytes = 0;                   // CP: of what the keys take; 0: none
   Micros token_ttl = kTokenTtl;                    // of those who logged in
   Micros compare_interval = kCompareInterval;      // CP: between words on the own state
@@ -111,6 +114,10 @@ struct EngineConfig {
   // Only scripts need these.
   ScriptInterpreter interpret_script = nullptr;
   std::function<const KeyspaceRules&()> rules = {};
+
+  bool decides_locally(const KeyspaceRule& rule) const {
+    return rule.options.conditions.value_or(conditions) == ConditionRule::kLocal;
+  }
 };
 
 // What the disk gave back at start.
@@ -157,6 +164,10 @@ class Engine {
   virtual void describe(StatusResult& status) const = 0;
 
   virtual ReplicaProgress progress() const = 0;
+
+  // The size of a keyspace that has a quota (datatypes/data_size.h). It can be too low for a while
+  // after a start or a change of the keyspaces.
+  virtual std::uint64_t used_bytes(const KeyspaceRule& rule) const = 0;
 
   // True when the engine can do its mode's work now: CP, a write could commit; AP, it is open.
   virtual bool ready() const = 0;

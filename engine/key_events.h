@@ -56,6 +56,12 @@ class KeyEvents {
   void changed(ByteView row, bool was, How how, std::uint64_t size);
   // A collection has lost all its elements in one write.
   void removed(ByteView key, bool expired) { say_once(key, expired ? "expired" : "del"); }
+  // Reports the removal of a key since size() returned `from` as its eviction.
+  void report_as_evicted(std::size_t from) {
+    for (; from < all_.size(); ++from) {
+      if (all_[from].what == "del" || all_[from].what == "expired") all_[from].what = "evicted";
+    }
+  }
   // A key has been given a time to live, or, `stays`, is rid of it.
   void given_moment(ByteView key, bool stays);
   // Names the event of the list rows that change next, because a row does not show whether it was

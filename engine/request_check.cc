@@ -66,21 +66,23 @@ std::size_t longest_argument(const TxnRequest& txn) {
   return longest;
 }
 
-Problem check_arguments(const TxnRequest& txn, const InputLimits& limits) {
+Problem check_arguments(const TxnRequest& txn, std::size_t limit) {
   const std::size_t bytes = longest_argument(txn);
-  if (bytes <= limits.request_bytes) return std::nullopt;
+  if (bytes <= limit) return std::nullopt;
   return Refusal{Reason::kTooLarge, "an argument is " + std::to_string(bytes) +
-                                        " bytes; the limit is " +
-                                        std::to_string(limits.request_bytes)};
+                                        " bytes; the limit is " + std::to_string(limit)};
 }
 
 Problem check_size(const RequestBody& body, const InputLimits& limits, ClusterVersion active) {
   const std::size_t bytes = request_bytes(body);
   if (bytes <= limits.request_bytes) return std::nullopt;
   const auto* txn = std::get_if<TxnRequest>(&body);
-  const bool is_ordered = txn != nullptr && txn->in_order;
+  const bool is_ordered = is_redis_request(body);
   const std::size_t limit = is_ordered ? limits.ordered_bytes(active) : limits.request_bytes;
-  if (is_ordered && bytes <= limit) return check_arguments(*txn, limits);
+  if (is_ordered && bytes <= limit) {
+    // The Redis protocol has checked the value of a put.
+    return txn != nullptr ? check_arguments(*txn, limits.argument_bytes(active)) : std::nullopt;
+  }
   return Refusal{Reason::kTooLarge, "the request is " + std::to_string(bytes) +
                                         " bytes; the limit is " + std::to_string(limit)};
 }
@@ -367,7 +369,9 @@ std::pair<ClusterVersion, std::string_view> required_version(const TxnRequest& t
         required = std::max(required, required_version(*nested));
       } else if (const auto* data = std::get_if<DataRequest>(&op.op)) {
         required = std::max(required, {command_of(*data)->since, command_of(*data)->name});
-        if (checks_pattern(*data)) required = {ClusterVersion::k4, "a listing with a pattern"};
+        if (checks_pattern(*data)) {
+          required = std::max(required, {ClusterVersion::k4, "a listing with a pattern"});
+        }
       }
     }
   }
@@ -380,6 +384,9 @@ std::pair<ClusterVersion, std::string_view> required_version(const RequestBody& 
   if (change != nullptr && is_url_list(change->peer)) return {ClusterVersion::k2, "peer URL list"};
   const auto* keyspace = std::get_if<KeyspaceRequest>(&body);
   if (keyspace != nullptr && is_write(body)) {
+    const KeyspaceOptions& options = keyspace->rule.options;
+    if (options.conditions) return {ClusterVersion::k5, "--conditions"};
+    if (!options.empty()) return {ClusterVersion::k5, options.quota ? "--quota" : "--eviction"};
     if (keyspace->rule.prefix.empty()) return {ClusterVersion::k3, "--default"};
     if (keyspace->rule.scripts) return {ClusterVersion::k3, "--scripts"};
     if (keyspace->rule.types.test(static_cast<std::size_t>(KeyType::kStream))) {
@@ -418,7 +425,7 @@ std::optional<Refusal> check_script_command(const RequestBody& command,
                                             const RequestLimits& limits) {
   if (!limits.version_4) return check_request(command, limits.input);
   const auto& txn = std::get<TxnRequest>(command);
-  if (Problem bad = check_arguments(txn, limits.input)) return bad;
+  if (Problem bad = check_arguments(txn, limits.value_bytes())) return bad;
   if (const DataRequest* data = only_data_command(txn)) return check_data(*data, true);
   return check_outer_txn(txn, limits.input, ClusterVersion::k4);
 }

@@ -105,8 +105,11 @@ bool is_short_command(const DataRequest& request) {
 }
 
 bool is_surely_within(std::uint64_t cost, const RequestLimits& limits) {
-  return cost < std::min({kUnboundedCost, limits.write_bytes, limits.reply_bytes,
-                          limits.read_bytes / kReadsPerCost});
+  // A cost counts each stored value as kRequestBytesMax.
+  constexpr std::uint64_t kLargeValueFactor = kValueBytesMax / kRequestBytesMax + 1;
+  return cost * (limits.version_5 ? kLargeValueFactor : 1) <
+         std::min({kUnboundedCost, limits.write_bytes, limits.reply_bytes,
+                   limits.read_bytes / kReadsPerCost});
 }
 
 RequestLimits limits_for_read(const RequestBody& body, RequestLimits limits) {

@@ -15,7 +15,7 @@ namespace capstan {
 // Calls `visit(const KeyBounds&)` for each. `request` is any request type or operation.
 template <class Body, class Visit>
 void each_named_range(const Body& request, const Visit& visit) {
-  const auto visit_key = [&](const std::string& key) { visit(KeyBounds(KeyRange{key, {}})); };
+  const auto visit_key = [&](ByteView key) { visit(KeyBounds(KeyRange{std::string(key), {}})); };
   if constexpr (requires { request.valueless_by_exception(); }) {
     std::visit([&](const auto& one) { each_named_range(one, visit); }, request);
   } else if constexpr (std::is_same_v<Body, TxnRequest>) {
@@ -32,6 +32,19 @@ void each_named_range(const Body& request, const Visit& visit) {
   } else if constexpr (requires { request.key; }) {
     visit_key(request.key);
   }
+}
+
+// Whether the request names keys, and all of them are in keyspaces that evict. A script stays in
+// the keyspace of its first key, or in the default keyspace.
+template <class Body>
+bool stays_in_evicting_keyspaces(const KeyspaceRules& rules, const Body& body) {
+  bool has_keys = false, all_evict = true;
+  each_named_range(body, [&](const KeyBounds& keys) {
+    has_keys = true;
+    all_evict = all_evict && rules.of(keys.from).options.evicts();
+  });
+  if (has_keys) return all_evict;
+  return std::holds_alternative<TxnRequest>(body) && rules.own().options.evicts();
 }
 
 }  // namespace capstan

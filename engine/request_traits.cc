@@ -66,6 +66,19 @@ bool is_blind_write(const RequestBody& body) {
   return is_write(body) && std::visit([](const auto& request) { return is_blind(request); }, body);
 }
 
+bool is_redis_request(const RequestBody& body) {
+  if (const auto* put = std::get_if<PutRequest>(&body)) return put->from_redis;
+  const auto* txn = std::get_if<TxnRequest>(&body);
+  return txn != nullptr && txn->in_order;
+}
+
+Refusal keyspace_quota_refusal() {
+  return {Reason::kNoSpace,
+          "refused: the quota of the keyspace has no room for this write, and no eviction can "
+          "make it. Not applied. Delete keys, or change --quota or --eviction with capstan "
+          "keyspace set."};
+}
+
 bool is_write(const RequestBody& body) {
   if (const auto effect = traits_of(body).effect; effect != traits::kMayWrite) {
     return effect != traits::kReads;

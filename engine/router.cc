@@ -5,6 +5,7 @@
 #include <utility>
 
 #include "core/api/key_range.h"
+#include "datatypes/databases.h"
 #include "datatypes/script_call.h"
 
 namespace capstan {
@@ -95,6 +96,19 @@ std::vector<RangePart> cut(const KeyspaceRules& rules, const KeyRange& range, co
 std::vector<RangePart> parts_of(const KeyspaceRules& rules, const KeyRange& range) {
   return cut(rules, range,
              [](const KeyspaceRule& a, const KeyspaceRule& b) { return a.group() == b.group(); });
+}
+
+std::vector<KeyRange> watched_ranges(const KeyRange& range, bool skips_databases) {
+  const KeyBounds bounds(range);
+  if (!skips_databases || bounds.single || bounds.from >= kDatabaseAreaEnd ||
+      bounds.to <= kDatabaseArea) {
+    return {range};
+  }
+  std::vector<KeyRange> ranges;
+  if (bounds.from < kDatabaseArea) ranges.push_back({bounds.from, std::string(kDatabaseArea)});
+  if (bounds.to > kDatabaseAreaEnd) ranges.push_back({std::string(kDatabaseAreaEnd), bounds.to});
+  if (ranges.empty()) ranges.push_back(range);
+  return ranges;
 }
 
 std::vector<KeyRange> ranges_of(const KeyspaceRules& rules, const KeyspaceRule& rule) {

@@ -22,6 +22,8 @@ struct RangePart {
   const KeyspaceRule* rule;  // the first, where several share a group
 };
 std::vector<RangePart> parts_of(const KeyspaceRules& rules, const KeyRange& range);
+// The keys of `range` that a watch reports.
+std::vector<KeyRange> watched_ranges(const KeyRange& range, bool skips_databases);
 // The keys that fall under a rule, and not under a longer one within it; in order.
 std::vector<KeyRange> ranges_of(const KeyspaceRules& rules, const KeyspaceRule& rule);
 

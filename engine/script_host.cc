@@ -27,11 +27,13 @@ void ScriptHost::check_keyspace(const RequestBody& command, bool writes) {
                  "refused: the keyspace of the script has switched mode. Not applied; safe to "
                  "retry.");
   }
-  if (writes && home.mode == Mode::kAp && home.scripts != ScriptRule::kWrite) {
+  const ScriptRule inherited = store_.decides_locally ? ScriptRule::kWrite : ScriptRule::kRead;
+  if (writes && home.mode == Mode::kAp && home.scripts.value_or(inherited) != ScriptRule::kWrite) {
     return abort(Reason::kNotInAp,
                  "refused: scripts cannot write in this AP keyspace. Not applied. Allow it with "
-                 "capstan keyspace set PREFIX|--default --scripts=write. Each replica then decides "
-                 "alone, so locks and unique IDs are unsafe; use CP mode for those.");
+                 "capstan keyspace set PREFIX|--default|--database=N --scripts=write, or "
+                 "--conditions=local. Each replica then decides alone, so locks and unique IDs are "
+                 "unsafe; use CP mode for those.");
   }
   if (rules.only_own()) return;
   each_named_range(std::get<TxnRequest>(command), [&](const KeyBounds& keys) {

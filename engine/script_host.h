@@ -39,6 +39,7 @@ class ScriptHost {
     Micros unix_time;
     // Fills `result`, which has no responses. It may move from the operations.
     std::function<void(TxnRequest& command, bool writes, TxnResult& result)> execute;
+    bool decides_locally = false;  // AP: the keyspace has --conditions=local
   };
   static DataResult run(const ScriptEnvironment& environment, const Store& store,
                         const DataRequest& script);
@@ -61,9 +62,11 @@ class ScriptHost {
 
   // The replicated clock stands still without writes, so a read-only script does not use it.
   Micros now() const { return call_.read_only ? call_.received : store_.unix_time; }
+  const KeyspaceRule& keyspace() const { return environment_.rules().of(first_key_of(script_)); }
   Mode mode() const { return store_.mode; }
   RequestBudget& budget() const { return store_.budget; }
   bool version_4() const { return store_.budget.limits().version_4; }
+  bool version_5() const { return store_.budget.limits().version_5; }
   std::uint64_t reply_bytes_max() const { return store_.budget.limits().reply_bytes; }
   bool has_written() const { return store_.budget.written() != written_before_; }
 

@@ -82,7 +82,7 @@ class Watches::Stream final : public WatchStream {
 
  private:
   WatchMessage message(std::int64_t id) const;
-  WatchMessage compacted_away(std::int64_t id) const;
+  WatchMessage compacted_away(std::int64_t id, const KeyBounds& keys) const;
   void say(WatchMessage message);
   using Place = std::unordered_map<std::int64_t, std::unique_ptr<Watch>>::iterator;
   void forget(Place at) {
@@ -128,10 +128,10 @@ WatchMessage Watches::Stream::message(std::int64_t id) const {
   return out;
 }
 
-WatchMessage Watches::Stream::compacted_away(std::int64_t id) const {
+WatchMessage Watches::Stream::compacted_away(std::int64_t id, const KeyBounds& keys) const {
   WatchMessage out = message(id);
   out.canceled = true;
-  out.compacted = all_->history_.begins();
+  out.compacted = std::max(all_->history_.begins(), all_->history_.begins_in(keys, 0));
   return out;
 }
 
@@ -186,10 +186,11 @@ void Watches::Stream::create(WatchRequest request) {
   const std::int64_t id = request.id;
   WatchMessage created = message(id);
   created.created = true;
-  if (request.start_revision > 0 &&
-      !all_->history_.may_begin(static_cast<std::uint64_t>(request.start_revision))) {
+  if (const auto start = static_cast<std::uint64_t>(request.start_revision);
+      start > 0 && (!all_->history_.may_begin(start) ||
+                    start < all_->history_.begins_in(bounds, start).value)) {
     say(std::move(created));
-    return say(compacted_away(id));
+    return say(compacted_away(id, bounds));
   }
   const std::uint64_t seen = all_->seen_.value;
   auto made = std::make_unique<Watch>(*this, request, std::move(bounds));
@@ -254,10 +255,13 @@ std::optional<WatchMessage> Watches::Stream::next() {
       continue;
     }
     Watch& watch = *at->second;
-    if (watch.unseen() < all_->history_.kept_from().value) {
+    const WatchHistory& history = all_->history_;
+    if (watch.unseen() <
+        std::max(history.kept_from(), history.kept_in(watch.bounds, watch.unseen())).value) {
       due_.pop_front();
+      WatchMessage last = compacted_away(id, watch.bounds);
       forget(at);
-      return compacted_away(id);
+      return last;
     }
     if ((has_more_ = budget == 0)) return std::nullopt;
     WatchMessage out = message(id);

@@ -59,6 +59,11 @@ class WatchHistory {
   virtual Revision begins() const = 0;
   // What a watch that runs has not seen from there on can still be read. Not above begins().
   virtual Revision kept_from() const = 0;
+  // Some keys can have a shorter history. These two replace begins() and kept_from() for them.
+  virtual Revision begins_in(const KeyBounds& /*keys*/, std::uint64_t /*wanted*/) const {
+    return {};
+  }
+  virtual Revision kept_in(const KeyBounds& /*keys*/, std::uint64_t /*wanted*/) const { return {}; }
   // Every change of the revisions [from, upto], in order, until `visit` returns false.
   virtual void changes(Revision from, Revision upto, const Visitor& visit) const = 0;
 };

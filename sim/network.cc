@@ -13,6 +13,7 @@ namespace capstan::sim {
 
 std::string encode(const node::PeerMessage& message) {
   return std::visit(Overloaded{[](const node::LifecycleMessage& notice) { return notice.bytes; },
+                               [](const node::AccessMessage& keys) { return keys.bytes; },
                                [](const auto& typed) { return net::encode(typed); }},
                     message);
 }
@@ -20,6 +21,7 @@ std::string encode(const node::PeerMessage& message) {
 Result<node::PeerMessage> decode(const node::PeerMessage& sent, const std::string& frame) {
   if (std::holds_alternative<cp::Message>(sent)) return net::decode_cp(frame);
   if (std::holds_alternative<ap::Message>(sent)) return net::decode_ap(frame);
+  if (std::holds_alternative<node::AccessMessage>(sent)) return node::AccessMessage{frame};
   return node::LifecycleMessage{frame};
 }
 

@@ -16,6 +16,7 @@ constexpr std::size_t kSegmentBytes = 1448, kPacketHeaderBytes = 66;  // TCP ove
 
 FrameKind frame_kind_of(const node::PeerMessage& message) {
   if (std::holds_alternative<cp::Message>(message)) return FrameKind::kCp;
+  if (std::holds_alternative<node::AccessMessage>(message)) return FrameKind::kAccesses;
   return std::holds_alternative<ap::Message>(message) ? FrameKind::kAp : FrameKind::kLifecycle;
 }
 
@@ -23,6 +24,7 @@ node::PeerMessage message_in(FrameKind kind, const std::string& payload) {
   node::PeerMessage like = node::LifecycleMessage();
   if (kind == FrameKind::kCp) like = cp::Message();
   if (kind == FrameKind::kAp) like = ap::Message();
+  if (kind == FrameKind::kAccesses) like = node::AccessMessage();
   Result<node::PeerMessage> message = decode(like, payload);
   CAPSTAN_ASSERT(message.has_value());
   return *std::move(message);

@@ -233,7 +233,7 @@ capstan_script(monitoring/prometheus 5 COMMAND sh ${root}/tests/monitoring/check
 capstan_script(soak/cp 45 EXIT_CODE COMMAND $<TARGET_FILE:soak> --seconds=40)
 capstan_script(soak/ap 25 EXIT_CODE COMMAND $<TARGET_FILE:soak> --mode=ap --seconds=20)
 foreach(page tutorial how-to keyspaces levels backup consistency etcd experiments http-api install
-    lifecycle migration operations redis)
+    lifecycle migration operations patterns redis)
   capstan_script(pages/${page} 15
     COMMAND node ${root}/tests/pages/check.mjs ${program} ${root}/docs/${page}.md)
 endforeach()

@@ -12,7 +12,7 @@ tiers:
   thread       multithreaded code under ThreadSanitizer
   fuzz         fuzzers for the decoders
   deploy       validation of deploy/ with docker-compose and kube-apiserver
-  apps         kube-apiserver, Patroni and Redis libraries; needs micromamba
+  apps         kube-apiserver, Patroni, Redis libraries and applications; needs micromamba
   apps-large   Redis libraries with large payloads, bulk calls and backlogs
   machines     power loss, systemd and arm64 in qemu, and the image under buildah; needs root
   soak         two hours of load, faults and maintenance in each mode

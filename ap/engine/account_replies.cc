@@ -72,6 +72,11 @@ Reply conflicts(const Books& books, const Names& names, const ConflictsRequest& 
   ConflictsResult out;
   out.total = books.log().total();
   out.dropped = books.log().dropped();
+  if (request.after == 0) {
+    for (const auto& [key, first, second] : books.conditions().latest()) {
+      out.conditions.push_back({key, names.id(first), names.id(second)});
+    }
+  }
   RequestBudget budget(limits);
   each_loss(books, request.after, [&](std::uint64_t number, Loss&& loss) {
     if (out.conflicts.size() >= request.limit) return false;

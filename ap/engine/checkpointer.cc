@@ -140,7 +140,12 @@ void Checkpointer::sample_size() {
 bool Checkpointer::over_quota() const {
   if (config_.quota_bytes == 0) return false;
   const std::size_t in_memory = table_.bytes() + (table_.freezing() ? frozen_bytes_ : 0);
-  return base_bytes_ + in_memory > config_.quota_bytes;
+  if (base_bytes_ + in_memory <= config_.quota_bytes) return false;
+  // A keyspace that evicts has a quota of its own.
+  const auto evicts = [this](const KeyspaceRule& rule) {
+    return rule.epoch == config_.epoch && rule.options.evicts();
+  };
+  return !config_.rules || std::ranges::none_of(config_.rules().all(), evicts);
 }
 
 }  // namespace capstan::ap

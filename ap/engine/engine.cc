@@ -227,9 +227,7 @@ bool Engine::State::sweep() {
                            !replica.is_catching_up() && !mutants::expiry_awaits_all});
   if (convert()) next_sweep = clock.now().monotonic + kMillisecond;
   const bool may_write = stop == Stop::kNo && may_reclaim() && checkpointer.has_room();
-  const auto rank = static_cast<std::size_t>(
-      std::count_if(present.begin(), std::ranges::find(present, config.self, &Member::id),
-                    [this](const Member& member) { return membership.reachable(member.id); }));
+  const std::size_t rank = this->rank();
   const DataRules::Swept swept =
       rules->sweep({.upto = upto,
                     .delay = rank == 0 ? 0 : kLeft,
@@ -486,6 +484,13 @@ void Engine::State::advance_stop() {
 }
 
 // ---- Delegation to the components ---------------------------------------------------------------
+
+std::size_t Engine::State::rank() const {
+  return static_cast<std::size_t>(
+      std::count_if(present.begin(), std::ranges::find(present, config.self, &Member::id),
+                    [this](const Member& member) { return membership.reachable(member.id); }));
+}
+std::size_t Engine::rank() const { return state_->rank(); }
 
 void Engine::set_quota(std::uint64_t bytes) { state_->config.quota_bytes = bytes; }
 bool Engine::over_quota() const {

@@ -128,6 +128,9 @@ class Engine final : public capstan::Engine {
   // Above the quota, clients cannot add data on this node. Replication continues. 0: no quota.
   void set_quota(std::uint64_t bytes);
   bool over_quota() const;
+  // The number of reachable members before this one. The first does the shared background work.
+  std::size_t rank() const;
+  std::uint64_t used_bytes(const KeyspaceRule& rule) const override;
   // The disk has stopped completing writes, so the engine refuses them (ap/engine/backpressure.h).
   bool stalled() const;
 

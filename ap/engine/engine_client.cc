@@ -19,11 +19,14 @@
 #include "core/util/limits.h"
 #include "core/util/overloaded.h"
 #include "datatypes/data_expiry.h"
+#include "datatypes/data_size.h"
 #include "datatypes/element.h"
 #include "datatypes/request_budget.h"
 #include "datatypes/script_call.h"
 #include "engine/access.h"
+#include "engine/request_check.h"
 #include "engine/request_keys.h"
+#include "engine/request_traits.h"
 
 namespace capstan::ap {
 namespace {
@@ -170,6 +173,11 @@ class Engine::State::Submission {
     State& s = s_;
     Requests::Plan plan = s.requests.plan(request_.body);
     plan.at_quorum = needs_peers(request_.levels.write);
+    if (writes_ && (s.no_room = s.lack_of_room(request_.body, request_.is_over_quota))) {
+      plan.no_room = &*s.no_room;
+      plan.trial = true;
+      plan.is_short = false;
+    }
     if (plan.is_short) return finish(s.requests.execute(request_.body, plan));
     run_job([&s, plan] { s.result.emplace(s.requests.execute(s.running->body, plan)); });
   }
@@ -285,7 +293,8 @@ bool Engine::State::awaits_merge(const Request& request) {
   if (!(replica.is_publishing() || replica.is_converting()) || access.refusal(false)) return false;
   const RequestBody& body = request.body;
   const bool is_decided = is_write(body) && is_done_once(body) &&
-                          (disk_refusal(body) || request_ids.find(request.request_id));
+                          (disk_refusal(body, request.is_over_quota) ||
+                           request_ids.find(request.request_id));
   return (!is_decided || mutants::refused_write_merges) && reads_staged_rows(body);
 }
 
@@ -313,9 +322,10 @@ bool Engine::State::reads_staged_rows(const RequestBody& body) {
   };
   const auto check_key = [&](ByteView key) { check(KeyBounds(KeyRange{std::string(key), {}})); };
   check_key(StagedKeys::kUsersKey);
-  const std::optional<KeyBounds> page =
-      replica.is_publishing() ? scan_page_bounds(*rules, body) : std::nullopt;
-  page ? check(*page) : each_named_range(body, check);
+  const std::vector<KeyBounds> page =
+      replica.is_publishing() ? scan_page_bounds(*rules, body) : std::vector<KeyBounds>();
+  std::ranges::for_each(page, check);
+  if (page.empty()) each_named_range(body, check);
   if (uses_lease(body)) check_key(StagedKeys::kLeasesKey);
   if (uses_unnamed_keys(body)) check(KeyBounds::between({}, {}));
   return !current;
@@ -396,7 +406,7 @@ Engine::State::Admission Engine::State::admit_write(const RequestBody& body,
         Reason::kShuttingDown,
         "refused: " + config.name + " is shutting down. Not applied. Use another node."}};
   }
-  Admission admission{disk_refusal(body)};
+  Admission admission{disk_refusal(body, client != nullptr && client->is_over_quota)};
   if (client == nullptr) return admission;
   if (is_done_once(body)) admission.earlier = request_ids.find(client->request_id);
   if (admission.lets_run() && needs_peers(client->levels.write)) {
@@ -405,12 +415,8 @@ Engine::State::Admission Engine::State::admit_write(const RequestBody& body,
   return admission;
 }
 
-std::optional<Refusal> Engine::State::disk_refusal(const RequestBody& body) const {
-  if (!disk.deletes_allowed()) {
-    return Refusal{Reason::kNoSpace, "refused: the disk of " + config.name +
-                                         " is full. Not applied. Reads still work. Writes resume "
-                                         "automatically when space is freed."};
-  }
+std::optional<Refusal> Engine::State::lack_of_room(const RequestBody& body,
+                                                   bool is_over_quota) const {
   if (!disk.writes_allowed() && needs_space(body)) {
     return Refusal{Reason::kNoSpace, "refused: the disk of " + config.name +
                                          " is nearly full. Not applied. Reads and deletes still "
@@ -420,6 +426,22 @@ std::optional<Refusal> Engine::State::disk_refusal(const RequestBody& body) cons
     return Refusal{Reason::kNoSpace, "refused: the replica on " + config.name +
                                          " is over its quota (--quota-ap-bytes). Not applied. "
                                          "Delete keys or raise the quota."};
+  }
+  if (is_over_quota && needs_space(body)) return keyspace_quota_refusal();
+  return std::nullopt;
+}
+
+// A Redis request runs as a trial in a full store, and is refused only if it adds data.
+std::optional<Refusal> Engine::State::disk_refusal(const RequestBody& body,
+                                                   bool is_over_quota) const {
+  if (!disk.deletes_allowed()) {
+    return Refusal{Reason::kNoSpace, "refused: the disk of " + config.name +
+                                         " is full. Not applied. Reads still work. Writes resume "
+                                         "automatically when space is freed."};
+  }
+  if (!is_redis_request(body) || !replica.stores_keys() ||
+      (!disk.writes_allowed() && request_bytes(body) > kFullDiskRequestBytesMax)) {
+    if (std::optional<Refusal> why = lack_of_room(body, is_over_quota)) return why;
   }
   if (wal.pressure().overloaded()) {
     return Refusal{Reason::kOverloaded,
@@ -491,10 +513,14 @@ std::unique_ptr<WatchStream> Engine::watch(WatchOptions options) {
     return s.watches.open_ended(std::move(options), *why);
   // This runs for each new watch, and for all watches in recheck_watches().
   auto why_not = [&s, caller = options.caller,
-                  who = s.access.identify(options.caller, s.clock.now())](
+                  who = s.access.identify(options.caller, s.clock.now()),
+                  skips_databases = options.skips_databases](
                      const KeyRange& range) -> std::optional<Refusal> {
     if (!s.access.may_read(who, range)) return watch_denial(caller, who.has_value());
-    if (!s.parted.touched_by(RangeRequest{.range = range})) return std::nullopt;
+    const auto has_left = [&s](const KeyRange& part) {
+      return s.parted.touched_by(RangeRequest{.range = part});
+    };
+    if (std::ranges::none_of(watched_ranges(range, skips_databases), has_left)) return std::nullopt;
     return Refusal{
         Reason::kWrongEpoch,
         "some of these keys now belong to a separate keyspace: watch each keyspace separately"};
@@ -592,6 +618,9 @@ void Engine::describe(StatusResult& status) const {
   status.wal_bytes = s.disk.wal_bytes();
   status.table_bytes = data.table_bytes;
   status.conflicts = s.replica.books().log().total();
+  status.condition_conflicts = s.replica.books().conditions().total();
+  status.expired_keys = s.replica.key_store().totals().expired;
+  status.evicted_keys = s.replica.key_store().totals().evicted;
   status.tombstones = data.tombstones;
   if (s.replica.complete_until() > 0) {
     status.complete_age = std::max<Micros>(s.clock.now().wall - s.replica.complete_until(), 0);
@@ -685,6 +714,11 @@ bool Engine::exchanges_contents() const {
 }
 
 const VersionVector& Engine::stable_vector() const { return state_->replica.trimmed(); }
+
+// The group of a keyspace holds no other keys, apart from those that are leaving it.
+std::uint64_t Engine::used_bytes(const KeyspaceRule& /*rule*/) const {
+  return state_->replica.key_store().totals().bytes;
+}
 
 std::uint64_t Engine::stored_bytes() const {
   return state_->base.bytes_live() + state_->summary.table_bytes;

@@ -120,7 +120,9 @@ struct Engine::State {
   };
   // Decides on every write. `client` has its request ID and its levels, if it has any.
   Admission admit_write(const RequestBody& body, const Request* client = nullptr);
-  std::optional<Refusal> disk_refusal(const RequestBody& body) const;
+  std::optional<Refusal> disk_refusal(const RequestBody& body, bool is_over_quota) const;
+  std::size_t rank() const;
+  std::optional<Refusal> lack_of_room(const RequestBody& body, bool is_over_quota) const;
   std::string who_has(const VersionVector& after) const;
   ReplyHeader header() const;
   void finish_reply(Reply& reply) const;
@@ -143,7 +145,7 @@ struct Engine::State {
   Requests requests{replica,
                     table,
                     rules,
-                    config.request_limits,
+                    config,
                     {config.interpret_script, config.rules, [this](const RequestBody& command) {
                        return access.denied(running->caller, command, clock.now());
                      }}};
@@ -178,6 +180,7 @@ struct Engine::State {
   std::optional<Executed> result;  // of that request
   DataSummary summary;             // as of the last turn that ended without a suspended job
   bool was_over_quota = false;     // likewise
+  std::optional<Refusal> no_room;  // for the plan of the running write
   bool tick_waits = false, retry_waits = false, publication_waits = false;  // in `jobs`
 
   std::uint64_t ticks = 0;

@@ -1,6 +1,7 @@
 // What a request did on one replica.
 #pragma once
 
+#include <functional>
 #include <string>
 #include <vector>
 
@@ -20,6 +21,9 @@ struct Executed {
   std::vector<Want> wants;           // that its client could not have
   std::vector<std::string> deleted;  // keys whose rows ap/legacy/reclaimer.h must remove
   KeySteps* steps = nullptr;         // gets those of a trial
+  // Whether this replica may decide a condition on a key. Null: it may not.
+  const std::function<bool(ByteView key)>* decides_locally = nullptr;
+  bool is_conditional = false;  // a WATCH or a script decides the following writes
 };
 
 }  // namespace capstan::ap

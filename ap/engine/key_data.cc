@@ -50,14 +50,18 @@ KeyValue KeyData::Shown::to_kv() const {
 }
 
 KeyData::KeyData(Replica& replica, const Table& table, Executed& done)
-    : ClientStore(replica, table, done) {
+    : ClientStore(replica, table, done),
+      mark_(done.is_conditional ? KeyMark::kKeyCondition : KeyMark::kNone) {
   collection_index = this;
   key_index = this;
 }
 
 KeyData::~KeyData() {
   open_.reset();
-  if (has_written_) finish_write();
+  if (has_written_) {
+    finish_write();
+    replica_.editor().set_mark(KeyMark::kNone);
+  }
   replica_.key_store().close_all();
 }
 
@@ -245,7 +249,16 @@ void KeyData::each_key(ByteView from, ByteView to, const KeyVisitor& visit) cons
 
 // ---- Writes -------------------------------------------------------------------------------------
 
+bool KeyData::begin_condition(ByteView key, Scope scope) {
+  if (done_.decides_locally == nullptr || !(*done_.decides_locally)(key)) return false;
+  if (mark_ != KeyMark::kKeyCondition) {
+    mark_ = scope == Scope::kKey ? KeyMark::kKeyCondition : KeyMark::kElementCondition;
+  }
+  return true;
+}
+
 KeyEditor& KeyData::editor() {
+  replica_.editor().set_mark(mark_);
   open_.reset();
   has_written_ = true;
   return replica_.editor();
@@ -277,6 +290,7 @@ void KeyData::renew(ByteView key, std::int64_t deadline, std::int64_t lease) {
 
 void KeyData::repeat(const KeyStep& step) {
   using enum KeyStep::Kind;
+  mark_ = step.mark;
   switch (step.kind) {
     case kPut:
       return put_cell(step.key, step.element, std::string(step.text));
@@ -292,6 +306,8 @@ void KeyData::repeat(const KeyStep& step) {
       return renew(step.key, step.number, step.detail);
     case kClear:
       return clear(std::string(step.key));
+    case kEvict:
+      return evict(std::string(step.key));
     case kFinish:
       if (!mutants::repeated_steps_join) finish_write();
       return replica_.key_store().close_all();
@@ -345,6 +361,11 @@ void KeyData::end(const std::string& /*name*/) { CAPSTAN_ASSERT(false); }
 void KeyData::clear(const std::string& key) {
   note({KeyStep::Kind::kClear, key});
   if (const Dot dot = editor().clear(key)) wrote(dot);
+}
+
+void KeyData::evict(const std::string& key) {
+  note({KeyStep::Kind::kEvict, key});
+  wrote(editor().evict_key(key));
 }
 
 sequence::Author KeyData::next_author() const {

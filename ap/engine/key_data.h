@@ -60,11 +60,14 @@ class KeyData final : public ClientStore, private CollectionIndex, private KeyIn
   void erase(const std::string& name) override;
   void end(const std::string& name) override;
   void clear(const std::string& key) override;
+  void evict(const std::string& key) override;
   void revoke(const std::string& key) override { clear(key); }
   void name_list_event(std::string_view event) override;
   // Applies a step that a trial has made.
   void repeat(const KeyStep& step);
 
+  bool begin_condition(ByteView key, Scope scope) override;
+  bool version_5() const override { return true; }
   bool clears_keys() const override { return true; }
   bool expires() const override { return true; }
   sequence::Author next_author() const override;
@@ -92,7 +95,8 @@ class KeyData final : public ClientStore, private CollectionIndex, private KeyIn
   const std::vector<std::string>* sorted_in_memory(Open& key) const;
   void each_cell(const std::string& from, const std::string& to, const CellVisitor& visit) const;
   KeyEditor& editor();
-  void note(const KeyStep& step) const {
+  void note(KeyStep step) const {
+    step.mark = mark_;
     if (done_.steps != nullptr) done_.steps->add(step);
   }
   void finish_write() const;
@@ -102,6 +106,7 @@ class KeyData final : public ClientStore, private CollectionIndex, private KeyIn
 
   mutable std::shared_ptr<Open> open_;  // the last key that was read
   bool has_written_ = false;
+  KeyMark mark_;
 };
 
 }  // namespace capstan::ap

@@ -34,7 +34,7 @@ bool KeyRules::try_get(ByteView key, CommandBatch& results) {
   if (!shown.is_string() && shown.view.exists()) return false;
   std::string buffer;
   const auto value = shown.is_string() ? std::optional(shown.text(buffer)) : std::nullopt;
-  if (value && value->size() > kRequestBytesMax) return false;  // it comes from CP mode
+  if (value && value->size() > kRequestBytesMax) return false;  // it needs a budget
   results.get_result(value);
   return true;
 }

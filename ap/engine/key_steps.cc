@@ -20,6 +20,7 @@ void KeySteps::add(KeyStep step) {
   }
   std::string& out = chunks_.back();
   put_u8(out, std::to_underlying(step.kind));
+  put_u8(out, std::to_underlying(step.mark));
   put_varint(out, zigzag(step.number));
   put_varint(out, zigzag(step.detail));
   for (const ByteView field : {step.key, step.element, step.text}) put_bytes(out, field);
@@ -30,6 +31,7 @@ void KeySteps::take_each(const std::function<void(const KeyStep&)>& visit) {
     const std::string chunk = std::move(stored);
     for (Reader in(chunk); !in.done();) {
       KeyStep step{read_enum(in, KeyStep::Kind::kListEvent)};
+      step.mark = read_enum(in, KeyMark::kEviction);
       step.number = unzigzag(in.varint());
       step.detail = unzigzag(in.varint());
       for (ByteView* field : {&step.key, &step.element, &step.text}) *field = in.bytes();

@@ -15,18 +15,29 @@
 #include <vector>
 
 #include "core/util/types.h"
+#include "crdt/key/head.h"
 
 namespace capstan::ap {
 
 // A call of ap/replica/key_editor.h, or the name of the following list events.
 struct KeyStep {
-  enum class Kind : std::uint8_t { kPut, kAdd, kRemove, kRenew, kClear, kFinish, kListEvent };
+  enum class Kind : std::uint8_t {
+    kPut,
+    kAdd,
+    kRemove,
+    kRenew,
+    kClear,
+    kEvict,
+    kFinish,
+    kListEvent,
+  };
 
   Kind kind;
   ByteView key = {}, element = {};
   ByteView text = {};       // a value, an amount beyond 64 bits, or a constant that names an event
   std::int64_t number = 0;  // any other amount, or a deadline
   std::int64_t detail = 0;  // a CounterKind, or a lease
+  KeyMark mark = KeyMark::kNone;
 };
 
 // Takes little more memory than the bytes of the steps, which the write limit bounds.

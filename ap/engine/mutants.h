@@ -75,6 +75,8 @@ CAPSTAN_ENGINE_MUTANT(orphan_renewal_dropped);  // it reports a renewal without 
 CAPSTAN_ENGINE_MUTANT(orphan_delete_dropped);   // nor its delete of another member's orphan
 CAPSTAN_ENGINE_MUTANT(orphan_persist_dropped);  // nor its removal of that orphan's TTL
 CAPSTAN_ENGINE_MUTANT(repeated_steps_join);     // the commands of a script share one dot
+CAPSTAN_ENGINE_MUTANT(watch_misses_expiry);     // EXEC runs although a watched key has expired
+CAPSTAN_ENGINE_MUTANT(full_replica_grows);      // a full replica runs a script that adds data
 
 #undef CAPSTAN_ENGINE_MUTANT
 

@@ -1,16 +1,19 @@
 #include "ap/engine/requests.h"
 
+#include <algorithm>
 #include <functional>
 #include <utility>
 #include <variant>
 
 #include "ap/engine/leases.h"
+#include "ap/engine/mutants.h"
 #include "ap/engine/open_store.h"
 #include "core/util/overloaded.h"
 #include "core/util/sliced_containers.h"
 #include "datatypes/data_command.h"
 #include "datatypes/data_expiry.h"
 #include "datatypes/script_call.h"
+#include "engine/watch_token.h"
 
 namespace capstan::ap {
 Executed Requests::run(const RequestBody& body, KeySteps* steps) {
@@ -123,7 +126,11 @@ std::optional<Reply> Requests::refuse(const PutRequest& request) const {
 }
 
 std::optional<Reply> Requests::refuse(const TxnRequest& request) const {
-  if (!request.compare.empty()) {
+  const auto is_local_watch = [this](const Compare& compare) {
+    return compare.target == CompareTarget::kLastChange && decides_locally(compare.range.key);
+  };
+  if (!request.compare.empty() &&
+      (!request.failure.empty() || !std::ranges::all_of(request.compare, is_local_watch))) {
     return refused(Reason::kNotInAp,
                    "refused: compare-and-set requires CP mode. In AP mode another replica could "
                    "accept a conflicting write concurrently. Not applied. Transactions without "
@@ -142,6 +149,25 @@ std::optional<Reply> Requests::refuse(const TxnRequest& request) const {
     if (no) return no;
   }
   return std::nullopt;
+}
+
+// A keyspace that is leaving this group still has the group's rule.
+bool Requests::decides_locally(ByteView key) const {
+  if (rules_->rows() != nullptr) return false;
+  return config_.decides_locally(config_.rules ? config_.rules().of(key) : KeyspaceRule());
+}
+
+// A comparison of revision 0 is that of WATCH itself, which only asks whether it is allowed.
+bool Requests::is_unchanged(const Compare& watched) const {
+  if (watched.number == 0) return true;
+  Executed nothing;
+  const KeyData store(replica_, table_, nothing);
+  const std::string& key = watched.range.key;
+  const Epoch epoch = config_.rules ? config_.rules().of(key).epoch : config_.epoch;
+  const bool exists = store.show(key).view.exists();
+  const bool is_same = watched.value == watch_token(epoch, exists) ||
+                       (mutants::watch_misses_expiry && watched.value == watch_token(epoch, true));
+  return is_same && std::cmp_less(replica_.key_store().last_change(key).value, watched.number);
 }
 
 // ---- Doing --------------------------------------------------------------------------------------
@@ -180,7 +206,11 @@ RangeResult Requests::range(const RangeRequest& request) {
 
 TxnResult Requests::txn(const TxnRequest& request, Executed& done) {
   TxnResult out;
-  out.succeeded = true;
+  out.succeeded = std::ranges::all_of(request.compare, [this](const Compare& watched) {
+    return budget_.read(kLookupCost + watched.range.key.size()) && is_unchanged(watched);
+  });
+  if (!out.succeeded) return out;
+  done.is_conditional |= !request.compare.empty();
   out.responses.reserve(request.success.size());
   for (const RequestOp& op : request.success) {
     if (!budget_.read(kLookupCost)) break;

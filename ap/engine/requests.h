@@ -7,6 +7,7 @@
 #pragma once
 
 #include <cstdint>
+#include <functional>
 #include <memory>
 #include <string>
 
@@ -20,6 +21,7 @@
 #include "core/api/reply.h"
 #include "core/api/request.h"
 #include "datatypes/request_budget.h"
+#include "engine/engine.h"
 #include "engine/script_environment.h"
 
 namespace capstan::ap {
@@ -27,11 +29,12 @@ namespace capstan::ap {
 class Requests {
  public:
   Requests(Replica& replica, const Table& table, const std::unique_ptr<DataRules>& rules,
-           const RequestLimits& limits, ScriptEnvironment scripts = {})
+           const EngineConfig& config, ScriptEnvironment scripts = {})
       : replica_(replica),
         table_(table),
         rules_(rules),
-        limits_(limits),
+        config_(config),
+        limits_(config.request_limits.at(ClusterVersion::kNewest)),
         scripts_(std::move(scripts)) {}
 
   // `backlog_bytes` of earlier writes are waiting for the disk.
@@ -47,6 +50,8 @@ class Requests {
     bool trial = false;      // it runs as a trial first
     bool is_short = false;   // it touches a few rows and scans none, so it needs no job
     bool at_quorum = false;  // the caller sets this if the write level needs peers
+    // The caller sets this and `trial` if the store is full. It refuses a write that adds data.
+    const Refusal* no_room = nullptr;
   };
   Plan plan(const RequestBody& body) const;
   // Range, Put, DeleteRange or Txn. A write that can still be refused after its first effect runs
@@ -67,11 +72,16 @@ class Requests {
   std::optional<Executed> judge(const RequestBody& body, Plan plan, Executed& trial);
   Executed apply(Executed trial, KeySteps& steps);
   bool is_busy() const;
+  bool decides_locally(ByteView key) const;
+  bool is_unchanged(const Compare& watched) const;
   bool rows_need_trial(legacy::RowRequests::AnyWrite write) const {
     return rules_->rows() != nullptr && rules_->rows()->needs_trial(write);
   }
   void end_write();
-  DataRules::Write write_for(Executed& done) { return {done, budget_, has_trial_}; }
+  DataRules::Write write_for(Executed& done) {
+    done.decides_locally = &decides_locally_;
+    return {done, budget_, has_trial_};
+  }
 
   // What cannot mean anything here; nullopt: may be carried out.
   std::optional<Reply> refuse(const RangeRequest& request) const;
@@ -86,6 +96,9 @@ class Requests {
   Replica& replica_;
   const Table& table_;
   const std::unique_ptr<DataRules>& rules_;
+  const EngineConfig& config_;
+  const std::function<bool(ByteView)> decides_locally_ =
+      std::bind_front(&Requests::decides_locally, this);
   const RequestLimits limits_;
   const ScriptEnvironment scripts_;
   ScriptEffects effects_;

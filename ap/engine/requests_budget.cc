@@ -121,6 +121,10 @@ std::optional<Executed> Requests::judge(const RequestBody& body, Plan plan, Exec
       return refusal;
     }
   }
+  if (plan.no_room != nullptr && replica_.key_store().trial_growth() > 0 &&
+      !mutants::full_replica_grows) {
+    return not_executed(*plan.no_room);
+  }
   const std::size_t proportionate = kAmplificationMax * request_bytes(body) + kSmallWriteBytes;
   if (plan.busy && budget_.written() + budget_.held() > proportionate) return refused_as_busy();
   return std::nullopt;
@@ -172,14 +176,18 @@ DataResult Requests::run_script(const DataRequest& script, Executed& done) {
     if (last_refusal == Reason::kNotInAp) {
       budget_.abort(Reason::kNotInAp,
                     "refused: the script uses a command that requires CP mode, such as a "
-                    "conditional write or a stream. Not applied.");
+                    "conditional write or a stream. Not applied. --conditions=local allows "
+                    "conditional writes.");
     }
     if (is_write && repeats_commands) {
       std::ranges::move(command.success, std::back_inserter(writes.success));
     }
   };
-  DataResult result =
-      ScriptHost::run(scripts_, {Mode::kAp, table_, budget_, replica_.wall(), execute}, script);
+  const bool is_local = decides_locally(first_key_of(script));
+  const bool was_conditional = std::exchange(done.is_conditional, done.is_conditional || is_local);
+  DataResult result = ScriptHost::run(
+      scripts_, {Mode::kAp, table_, budget_, replica_.wall(), execute, is_local}, script);
+  done.is_conditional = was_conditional;
   if (std::holds_alternative<DataError>(result.value)) result.mode_refusal = last_refusal;
   budget_.hold(result_bytes(result));
   if (repeats_commands && !budget_.exceeded()) {

@@ -6,6 +6,7 @@
 #pragma once
 
 #include <optional>
+#include <vector>
 
 #include "ap/engine/data_rules.h"
 #include "core/api/key_range.h"
@@ -13,6 +14,6 @@
 namespace capstan::ap {
 
 // Returns nullopt for any other request, or if a limited search does not find the end of the page.
-std::optional<KeyBounds> scan_page_bounds(DataRules& rules, const RequestBody& body);
+std::vector<KeyBounds> scan_page_bounds(DataRules& rules, const RequestBody& body);
 
 }  // namespace capstan::ap

@@ -6,6 +6,7 @@
 #include "ap/wire/field_buffer.h"
 #include "core/util/coding.h"
 #include "core/util/hash.h"
+#include "datatypes/data_size.h"
 
 namespace capstan::ap {
 
@@ -19,7 +20,12 @@ CellTally tally_of_cell(ByteView element, const KeyCell& cell, const DotSpans& v
                           Fixed64{dot.actor.incarnation}, Fixed64{dot.sequence.value});
     hash = xxh3(tag.bytes(), 3 * hash + (cell.reg.value ? xxh3(*cell.reg.value) : 0));
   }
-  if (cell.slots.empty()) return {1, hash};
+  const bool has_value = cell.reg.is_shown(visible) && cell.reg.value;
+  const std::size_t value_bytes = has_value ? cell.reg.value->size() : 0;
+  const std::uint64_t bytes = element.empty() ? value_size(value_bytes)
+                                              : element_size(static_cast<DataType>(element.front()),
+                                                             element.size() - 1, value_bytes);
+  if (cell.slots.empty()) return {1, hash, bytes};
   if (const CellContents counter = cell.read_counter(visible); counter.sum) {
     const std::optional<std::int64_t> narrow = counter.sum->narrow();
     hash += std::to_underlying(counter.kind);
@@ -32,7 +38,7 @@ CellTally tally_of_cell(ByteView element, const KeyCell& cell, const DotSpans& v
                           Fixed64{slot.last.value});
     hash = xxh3(dot.bytes(), hash);
   }
-  return {1, hash};
+  return {1, hash, bytes};
 }
 
 }  // namespace capstan::ap

@@ -11,15 +11,16 @@
 
 namespace capstan::ap {
 
-// The cells that exist, and the wrapping sum of the hashes of their contents.
+// The cells that exist, the wrapping sum of the hashes of their contents, and their size
+// (datatypes/data_size.h) without the name of the key.
 struct CellTally {
-  std::uint64_t count = 0, hash = 0;
+  std::uint64_t count = 0, hash = 0, bytes = 0;
 
   CellTally operator+(const CellTally& other) const {
-    return {count + other.count, hash + other.hash};
+    return {count + other.count, hash + other.hash, bytes + other.bytes};
   }
   CellTally operator-(const CellTally& other) const {
-    return {count - other.count, hash - other.hash};
+    return {count - other.count, hash - other.hash, bytes - other.bytes};
   }
 };
 

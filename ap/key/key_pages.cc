@@ -6,7 +6,7 @@
 //                     (ap/key/own_cell.cc)
 //   other header    = v height
 //   subtree         = live tally, shown tally, v page number, v height, summary
-//   tally           = v count, [unless 0: u64 hash]
+//   tally           = v count, [unless 0: u64 hash, v bytes]
 #include "ap/key/key_pages.h"
 
 #include <algorithm>
@@ -70,7 +70,7 @@ std::int64_t KeyPages::links_of_root(const PageView& root) {
 KeyPages::Subtree KeyPages::read_subtree(KeyReader& in) {
   const auto tally = [&in] {
     const std::uint64_t count = in.number();
-    return CellTally{count, count > 0 ? in.fixed() : 0};
+    return count > 0 ? CellTally{count, in.fixed(), in.number()} : CellTally();
   };
   const CellTally live = tally(), shown = tally();
   return {{}, in.number(), in.number(), in.summary(), live, shown};
@@ -79,7 +79,9 @@ KeyPages::Subtree KeyPages::read_subtree(KeyReader& in) {
 void KeyPages::write_subtree(KeyWriter out, const Subtree& tree) {
   for (const CellTally* tally : {&tree.live, &tree.shown}) {
     out.number(tally->count);
-    if (tally->count > 0) out.fixed(tally->hash);
+    if (tally->count == 0) continue;
+    out.fixed(tally->hash);
+    out.number(tally->bytes);
   }
   out.number(tree.page);
   out.number(tree.height);

@@ -74,6 +74,7 @@ class KeyPages final : public KeyCells {
     return own_count(visible) + elements(visible).count;
   }
 
+  bool has_own_cell(const DotSpans& visible) const { return own_.exists(visible); }
   CellTally tally(const DotSpans& visible) const { return own_.tally(visible) + elements(visible); }
   // The number of existing cells before `element`.
   std::size_t rank(ByteView element, const DotSpans& visible) const;

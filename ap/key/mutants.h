@@ -75,6 +75,10 @@ CAPSTAN_KEY_MUTANT(enclosed_write_expires);
 CAPSTAN_KEY_MUTANT(enclosing_slot_removed);
 CAPSTAN_KEY_MUTANT(restored_write_unheld);
 
+// Local conditions
+CAPSTAN_KEY_MUTANT(conditions_unreported);
+CAPSTAN_KEY_MUTANT(collected_key_unwatched);
+
 #undef CAPSTAN_KEY_MUTANT
 
 }  // namespace capstan::key_mutants

@@ -1,6 +1,7 @@
 // The layout in the header of the root (notation and parts: ap/wire/key_codec.cc):
 //
-//   own cell = u8 flags (1 here, 2 in page 0, 4 exists), [flag 1: cell], [flag 4: u64 hash]
+//   own cell = u8 flags (1 here, 2 in page 0, 4 exists), [flag 1: cell], [flag 4: u64 hash,
+//              v bytes]
 //
 // Page 0 is a leaf (ap/key/key_pages.cc) whose only entry has an empty name.
 #include "ap/key/own_cell.h"
@@ -21,7 +22,7 @@ constexpr std::uint64_t kOwnCellHere = 1, kOwnCellInPage = 2, kOwnCellExists = 4
 void OwnCell::load(KeyReader& header) {
   const std::uint64_t flags = header.number();
   if ((flags & kOwnCellHere) != 0) header.cell(cell_);
-  if ((flags & kOwnCellExists) != 0) hash_ = header.fixed();
+  if ((flags & kOwnCellExists) != 0) tally_ = CellTally{1, header.fixed(), header.number()};
   has_page_ = (flags & kOwnCellInPage) != 0;
   is_loaded_ = !has_page_;
 }
@@ -44,15 +45,15 @@ void OwnCell::replace(KeyCell&& cell, KeyCell& old) {
   get();
   old = std::move(cell_);
   cell_ = std::move(cell);
-  hash_.reset();
+  tally_.reset();
   is_changed_ = true;
 }
 
 CellTally OwnCell::tally(const DotSpans& visible) const {
   if (!exists(visible)) return {};
   if (is_loaded_ && !cell_.slots.empty()) return tally_of_cell(kOwnCell, cell_, visible);
-  if (!hash_) hash_ = tally_of_cell(kOwnCell, cell_, visible).hash;
-  return {1, *hash_};
+  if (!tally_) tally_ = tally_of_cell(kOwnCell, cell_, visible);
+  return *tally_;
 }
 
 void OwnCell::save(KeyWriter header, const CellTally& shown) {
@@ -68,7 +69,9 @@ void OwnCell::save(KeyWriter header, const CellTally& shown) {
   header.number((is_here ? kOwnCellHere : 0) | (is_paged ? kOwnCellInPage : 0) |
                 (shown.count > 0 ? kOwnCellExists : 0));
   if (is_here) header.cell(cell_);
-  if (shown.count > 0) header.fixed(shown.hash);
+  if (shown.count == 0) return;
+  header.fixed(shown.hash);
+  header.number(shown.bytes);
 }
 
 }  // namespace capstan::ap

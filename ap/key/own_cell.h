@@ -32,7 +32,7 @@ class OwnCell {
   // Moves the previous cell to `old`.
   void replace(KeyCell&& cell, KeyCell& old);
   bool exists(const DotSpans& visible) const {
-    return is_stored_under(visible) ? hash_.has_value() : get().exists(visible);
+    return is_stored_under(visible) ? tally_.has_value() : get().exists(visible);
   }
   CellTally tally(const DotSpans& visible) const;
 
@@ -53,7 +53,7 @@ class OwnCell {
   const DotSpans& saved_visible_;
   mutable KeyCell cell_;
   // Of the cell under the stored head. A cell without slots has it wherever it is visible.
-  mutable std::optional<std::uint64_t> hash_;
+  mutable std::optional<CellTally> tally_;
   mutable bool is_loaded_ = true;
   bool has_page_ = false, is_changed_ = false;
 };

@@ -54,6 +54,7 @@
 #include "ap/replica/additions.h"
 #include "ap/replica/cell.h"
 #include "ap/replica/collected_deletes.h"
+#include "ap/replica/condition_log.h"
 #include "ap/replica/conflict_log.h"
 #include "core/api/reply.h"
 #include "core/storage/base.h"
@@ -152,6 +153,8 @@ class Books {
 
   ConflictLog& log() { return log_; }
   const ConflictLog& log() const { return log_; }
+  ConditionLog& conditions() { return conditions_; }
+  const ConditionLog& conditions() const { return conditions_; }
   void for_each_lost(const std::function<void(const Dot&)>& visit) const;
   void for_each_expired(const std::function<void(const Dot&)>& visit) const;
   void for_each_superseded(const std::function<void(const Dot&)>& visit) const;
@@ -185,6 +188,7 @@ class Books {
 
   Table& table_;
   ConflictLog log_{table_};
+  ConditionLog conditions_;
   SavedDots superseded_{"ap.s"}, expired_{"ap.x"}, merged_{"ap.u"};
   SavedDots old_deletes_{"ap.d"};  // that have left deletes_ for want of space
   SavedDots misrouted_{"ap.v"};

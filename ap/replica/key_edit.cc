@@ -34,6 +34,12 @@ std::int64_t due_time(const KeyHead& head, const KeyTtl* deciding) {
   return due;
 }
 
+std::uint64_t client_bytes(const StoredKey& key, const DotSpans& visible, const CellTally& tally) {
+  if (tally.count == 0 || is_element(key.name())) return 0;
+  const bool is_string = !key.cells().has_elements() || key.cells().has_own_cell(visible);
+  return tally.bytes + (is_string ? key.name().size() : 0);
+}
+
 // Whether a client can tell the two apart, by their contents or by the write that made them.
 bool is_rewritten(const KeyCell& was, const DotSpans& was_visible, const KeyCell& is,
                   const DotSpans& visible) {
@@ -69,7 +75,7 @@ std::int64_t due_time(const StoredKey& key) {
 KeyEdit::Entry KeyEdit::Entry::of(const StoredKey& key, const DotSpans& visible) {
   if (key.notes().has_old_rows) return {};
   const CellTally tally = key.cells().tally(visible);
-  Entry entry{key.digest(tally), tally.count};
+  Entry entry{key.digest(tally), tally.count, client_bytes(key, visible, tally)};
   if (key.head().ttls().empty()) return entry;
   const KeyTtl* ttl = key.head().deciding_ttl(key.cells().get(kOwnCell).reg);
   if (ttl != nullptr && entry.cells > 0) entry.deadline = ttl->deadline;
@@ -85,7 +91,8 @@ KeyEdit::KeyEdit(KeyStore& store, ByteView key, Cause cause)
       seen_(key_->head().seen()),
       visible_(key_->head().visible()),
       entry_(Entry::of(*key_, visible_)),
-      had_garbage_(key_->notes().has_garbage()) {
+      had_garbage_(key_->notes().has_garbage()),
+      events_before_(store.cells_.key_events().size()) {
   CAPSTAN_ASSERT(cause.before != nullptr || !store.partial_.has(key) || store.journal_.replaying());
   if (cause.before != nullptr) last_read_ = cause.before->visible();
   if (has_unverified_expiry(key_->head())) retained_ = key_->head().retained();
@@ -266,8 +273,23 @@ void KeyEdit::update_totals(const Entry& now) {
       change(entry_.deadline != KeyTtl::kNoDeadline, now.deadline != KeyTtl::kNoDeadline);
   add(totals.keys, keys);
   add(totals.expiring, expiring);
+  totals.bytes += now.bytes - entry_.bytes;
+  if (keys < 0 && is_announced()) count_removal();
   if (in_database_area(key_->name()))
     count_database_key(store_.table_, key_->name(), keys, expiring);
+}
+
+void KeyEdit::count_removal() {
+  const KeyHead& head = key_->head();
+  const auto is_new_eviction = [this](const KeyHead::Writer& one) {
+    return one.mark == KeyMark::kEviction && !seen_.covers({one.actor, one.marked});
+  };
+  if (std::ranges::any_of(head.writers(), is_new_eviction)) {
+    ++store_.totals_.evicted;
+    store_.cells_.key_events().report_as_evicted(events_before_);
+  } else if (!head.visible().intersects(visible_) && !head.cleared().covers(seen_)) {
+    ++store_.totals_.expired;
+  }
 }
 
 void KeyEdit::schedule_garbage(const Entry& now) {
@@ -324,6 +346,8 @@ void KeyEdit::commit() {
   if (cause_.source == Source::kConversion) {
     if (!store_.is_trial_) count_converted(visible);
   } else if (store_.is_trial_) {
+    const std::uint64_t bytes = client_bytes(key, visible, key.cells().tally(visible));
+    store_.trial_growth_ += static_cast<std::int64_t>(bytes - entry_.bytes);
     if (is_replicated) {
       key.notes().changed = store_.trial_revision_ = next(store_.trial_revision_);
       if (!key_mutants::trial_keeps_revisions) update_string(visible, key.notes().changed);
@@ -348,6 +372,10 @@ void KeyEdit::commit() {
     if (cause_.source < Source::kUpkeep) schedule_garbage(now);
     update_index();
     update_totals(now);
+    if (key.is_empty()) {
+      Revision& last = store_.collected_at_[key.name_hash() % store_.collected_at_.size()];
+      last = std::max(last, key.notes().changed);
+    }
   }
   store_.may_have_markers_ |= is_element(key.name()) && key.name().starts_with(marker_keys());
   key.save();

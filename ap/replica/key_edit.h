@@ -62,6 +62,7 @@ class KeyEdit {
   struct Entry {
     Hash128 digest;
     std::uint64_t cells = 0;  // that exist
+    std::uint64_t bytes = 0;  // datatypes/data_size.h
     std::int64_t deadline = KeyTtl::kNoDeadline, due = KeyTtl::kNoDeadline;
 
     static Entry of(const StoredKey& key, const DotSpans& visible);
@@ -75,6 +76,7 @@ class KeyEdit {
   void update_string(const DotSpans& visible, Revision revision);
   void update_index();
   void update_totals(const Entry& now);
+  void count_removal();
   void schedule_garbage(const Entry& now);
   void count_converted(const DotSpans& visible);
 
@@ -91,6 +93,8 @@ class KeyEdit {
   const Entry entry_;
   const bool had_garbage_;
   std::optional<KeyCell> own_;  // if it has changed
+
+  const std::size_t events_before_;
 
   ScoreOrder order_;
   std::uint64_t announced_elements_ = 0;  // that listeners know of

@@ -31,6 +31,7 @@ Dot KeyEditor::wrote(const KeyObserver::Step& step, std::size_t value_bytes) {
   constexpr std::size_t kCellBytes = 16;
   SlicedTask::count_work(2 + value_bytes / 1024);
   write_->bytes += kCellBytes + step.element.size() + value_bytes;
+  if (mark_ != KeyMark::kNone) write_->command.mark(mark_);
   write_->edit.note();
   if (observer() != nullptr) {
     observer()->commanded(write_->edit.key(), causal_.context(write_->edit.bucket()).vector(), step,
@@ -139,6 +140,20 @@ void KeyEditor::discard(ByteView key, ByteView element, std::span<const Dot> wri
   journal_.log_mark(mark_conflicts(losses));
   remove(key, element);
   finish();
+}
+
+Dot KeyEditor::evict_key(ByteView key) {
+  finish();
+  expire(key);
+  const Dot dot = causal_.next_dot();
+  KeyEdit edit(keys_, key, {KeyEdit::Source::kLocal, true});
+  edit.key().rules().evict(dot, keys_.clock());
+  if (observer() != nullptr) {
+    observer()->evicted(edit.key(), causal_.context(edit.bucket()).vector(), dot, keys_.clock());
+  }
+  publish(edit, {}, true);
+  edit.commit();
+  return dot;
 }
 
 void KeyEditor::postpone(ByteView key, std::int64_t deadline, std::int64_t lease) {

@@ -36,6 +36,8 @@ class KeyEditor {
   Dot add(ByteView key, ByteView element, const Amount& by, CounterKind kind);
   Dot remove(ByteView key, ByteView element);
   Dot renew(ByteView key, std::int64_t deadline, std::int64_t lease);
+  // The following commands get this mark.
+  void set_mark(KeyMark mark) { mark_ = mark; }
   void finish();
   bool is_writing(ByteView key) const { return write_ && write_->edit.name() == key; }
 
@@ -48,6 +50,8 @@ class KeyEditor {
   void evict(ByteView key, ByteView element);
   // Removes an addition to a remove-wins set, and lists its writes as lost to `winner`.
   void discard(ByteView key, ByteView element, std::span<const Dot> writes, const Dot& winner);
+  // Expires a whole key to make room.
+  Dot evict_key(ByteView key);
   // Replaces a deadline that a slow clock has set, even if it has passed.
   void postpone(ByteView key, std::int64_t deadline, std::int64_t lease);
   // See ap/legacy/legacy.h.
@@ -95,6 +99,7 @@ class KeyEditor {
   LocalWriter& writer_;
   std::optional<Write> write_;
   std::int64_t inserts_ = 0;
+  KeyMark mark_ = KeyMark::kNone;
 };
 
 }  // namespace capstan::ap

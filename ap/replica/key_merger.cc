@@ -8,6 +8,7 @@
 #include "ap/key/row_place.h"
 #include "ap/replica/key_ledger.h"
 #include "core/util/sliced_task.h"
+#include "crdt/key/conditions.h"
 #include "datatypes/counter_text.h"
 
 namespace capstan::ap {
@@ -179,6 +180,10 @@ void KeyMerger::join(KeyEdit& edit, const ReplicatedKey::Arrival& arrival, KeyCl
     merged_leases_.emplace(key.name());
   }
   if (arrival.before == nullptr) keys_.note_merge(key, arrival);
+  const std::optional<ConcurrentConditions> conditions =
+      arrival.before == nullptr && !journal_.replaying() && !key_mutants::conditions_unreported
+          ? concurrent_conditions(key.head(), arrival)
+          : std::nullopt;
   ReplicatedKey::Receipt receipt;
   if (journal_.replaying() && arrival.state.continues()) {
     // The clock keeps the totals that the logged expiry needs. This part takes no dot.
@@ -204,6 +209,9 @@ void KeyMerger::join(KeyEdit& edit, const ReplicatedKey::Arrival& arrival, KeyCl
         owed->second.push_back(element);
       }
     }
+  }
+  if (conditions && (!conditions->are_of_elements || !receipt.losses.empty())) {
+    cells_.books().conditions().add(key.name(), conditions->ours, conditions->theirs);
   }
   log_losses(key, arrival.state, receipt);
   note_arrived_losers(cells_.books(), key, arrival);

@@ -32,6 +32,8 @@ class KeyObserver {
                          const Write& write) = 0;
   virtual void settled(const StoredKey& key, const VersionVector& saw, const Dot& dot,
                        KeyClock clock) = 0;
+  virtual void evicted(const StoredKey& key, const VersionVector& saw, const Dot& dot,
+                       KeyClock clock) = 0;
   // The key had writes before it was stored as a key.
   virtual void converted(ByteView key) = 0;
   // `dot` is null if the merge has written no expiry.

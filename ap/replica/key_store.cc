@@ -5,6 +5,7 @@
 
 #include <algorithm>
 
+#include "ap/key/mutants.h"
 #include "ap/key/row_place.h"
 #include "ap/legacy/legacy.h"
 #include "core/util/check.h"
@@ -48,6 +49,7 @@ void KeyStore::restore(const SavedState& state) {
   Reader in(*row);
   totals_.keys = in.varint();
   totals_.expiring = in.varint();
+  totals_.bytes = in.varint();
   for (std::uint64_t& count : totals_.with_garbage_in) totals_.with_garbage += count = in.varint();
   CAPSTAN_ASSERT(in.done());
   partial_.load();
@@ -79,6 +81,7 @@ void KeyStore::save() {
   std::string row;
   put_varint(row, totals_.keys);
   put_varint(row, totals_.expiring);
+  put_varint(row, totals_.bytes);
   for (const std::uint64_t count : totals_.with_garbage_in) put_varint(row, count);
   table_.put(kKeySpace, kKeyTotalsRow, row);
 }
@@ -150,7 +153,16 @@ void KeyStore::set_trial(bool is_trial) {
   close_all();
   CAPSTAN_ASSERT(open_.empty());
   is_trial_ = is_trial;
-  if (is_trial) trial_revision_ = cells_.revision();
+  if (!is_trial) return;
+  trial_revision_ = cells_.revision();
+  trial_growth_ = 0;
+}
+
+Revision KeyStore::last_change(ByteView key) const {
+  const std::shared_ptr<const StoredKey> stored = read(key);
+  if (!stored->is_empty()) return stored->notes().changed;
+  if (key_mutants::collected_key_unwatched) return {};
+  return collected_at_[stored->name_hash() % collected_at_.size()];
 }
 
 }  // namespace capstan::ap

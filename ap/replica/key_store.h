@@ -39,9 +39,11 @@ bool stores_keys(const Table& table);
 
 class KeyStore {
  public:
-  // The first two count the existing keys of clients, as their stored heads show them.
+  // The first three count the existing keys of clients, as their stored heads show them.
   struct Totals {
     std::uint64_t keys = 0, expiring = 0;
+    std::uint64_t bytes = 0;                 // see datatypes/data_size.h
+    std::uint64_t expired = 0, evicted = 0;  // since the start
     std::uint64_t with_garbage = 0;
     std::array<std::uint64_t, kBuckets> with_garbage_in = {};
   };
@@ -106,6 +108,10 @@ class KeyStore {
   bool is_trial() const { return is_trial_; }
   // The revision as a request sees it. A trial counts its own, as its real writes will.
   Revision revision() const { return is_trial_ ? trial_revision_ : cells_.revision(); }
+  // By how much the last trial has changed Totals::bytes.
+  std::int64_t trial_growth() const { return trial_growth_; }
+  // The revision of the key's last change. It can be too high if the key has no row.
+  Revision last_change(ByteView key) const;
   bool matches_trial() const { return cells_.revision() == trial_revision_; }
 
   const Table& table() const { return table_; }
@@ -142,6 +148,9 @@ class KeyStore {
   Stamp collected_;
   std::vector<Revived> revived_;
   Revision trial_revision_;
+  std::int64_t trial_growth_ = 0;
+  // The last change among the collected keys, by the hash of their name.
+  std::vector<Revision> collected_at_ = std::vector<Revision>(4096);
   bool is_trial_ = false, may_have_markers_ = true;
   mutable std::vector<std::shared_ptr<StoredKey>> open_;
   mutable std::array<std::string, Memtable::kExpectedMax> expected_;

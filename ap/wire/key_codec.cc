@@ -9,7 +9,8 @@
 //   dot      = v sequence, [unless 0: actor]
 //   spans    = list of (dot of the last write, position before the first)
 //   head     = list of (dot of the last write, u8 flags (1 to 16), cleared, [flag 1: expired],
-//              [flag 2: counted], [flag 4: repaired], [flag 8: deleted], [flag 16: converted]),
+//              [flag 2: counted], [flag 4: repaired], [flag 8: deleted], [flag 16: converted],
+//              [flags 32 and 64, which hold the mark: marked]),
 //              list of TTLs
 //   TTL      = dot, zigzag v deadline, u8 flags (1 lease, 2 its dot is that of the string, 4 other
 //              string, 8 it holds other than the undeleted writes, 16 unverified expiry), [flag 1:
@@ -116,9 +117,10 @@ void KeyWriter::head(const KeyHead& head) {
     dot({one.actor, one.last});
     const auto position = [&](Sequence at) { number(one.last.value - at.value); };
     number((one.expired ? 1 : 0) | (one.counted ? 2 : 0) | (one.repaired ? 4 : 0) |
-           (one.deleted ? 8 : 0) | (one.converted ? 16 : 0));
+           (one.deleted ? 8 : 0) | (one.converted ? 16 : 0) | std::to_underlying(one.mark) * 32U);
     position(one.cleared);
-    for (const Sequence at : {one.expired, one.counted, one.repaired, one.deleted, one.converted}) {
+    for (const Sequence at :
+         {one.expired, one.counted, one.repaired, one.deleted, one.converted, one.marked}) {
       if (at) position(at);
     }
   }
@@ -273,13 +275,16 @@ KeyHead KeyReader::head() {
   for (std::uint64_t left = count(); left > 0 && in_.ok(); --left) {
     const auto [actor, last] = dot();
     require(static_cast<bool>(last));
-    const std::uint8_t flags = read_flags(in_, 31);
+    const std::uint8_t flags = read_flags(in_, 127);
     KeyHead::Writer& one = writers.push_back({actor, last, {}, before(last)});
     if ((flags & 1) != 0) one.expired = before(last);
     if ((flags & 2) != 0) one.counted = before(last);
     if ((flags & 4) != 0) one.repaired = before(last);
     if ((flags & 8) != 0) one.deleted = before(last);
     if ((flags & 16) != 0) one.converted = before(last);
+    one.mark = static_cast<KeyMark>(flags / 32);
+    if (one.mark != KeyMark::kNone) one.marked = before(last);
+    require((one.mark != KeyMark::kNone) == bool(one.marked));
   }
   require(strictly_ascends(writers, &KeyHead::Writer::actor));
   KeyHead head(std::move(writers), {});

@@ -20,6 +20,7 @@
 
 #include "core/api/consistency.h"
 #include "core/api/group_id.h"
+#include "core/api/keyspace_options.h"
 #include "core/util/types.h"
 
 namespace capstan {
@@ -175,7 +176,11 @@ struct KeyspaceRule {
   Consistency consistency = {};
   // Needs cluster version 3, and stays in a switch. nullopt: kRead.
   std::optional<ScriptRule> scripts = {};
+  KeyspaceOptions options = {};
   friend bool operator==(const KeyspaceRule&, const KeyspaceRule&) = default;
+
+  // Whether a request to configure this rule sets its levels.
+  bool sets_levels() const { return !scripts && options.empty(); }
 
   // Who holds its keys: all CP rules share one log; each AP rule has a group of its own. What is to
   // part from a group decides apart from it as soon as no member writes there any more.
@@ -217,9 +222,13 @@ class KeyspaceRules {
   bool default_has_switched() const { return bool(own().proof.from); }
   // Every key is where it was when the cluster was founded.
   bool is_initial() const { return only_own() && !default_has_switched(); }
+  bool has_options() const {
+    return std::ranges::any_of(rules_, [](const auto& rule) { return !rule.options.empty(); });
+  }
   // Whether only cluster version 3 can store these rules.
   bool needs_version_3() const {
     return default_has_switched() || own().is_changing() || own().siblings || own().scripts ||
+           has_options() ||
            std::ranges::any_of(rules_, [](const auto& rule) { return !rule.consistency.empty(); });
   }
 

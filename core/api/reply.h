@@ -153,6 +153,10 @@ struct DataResult {
   Reason mode_refusal = Reason::kNone;
   // Set for the error of a limit that Redis lacks. It does not leave the node either.
   bool over_limit = false;
+  // The keys that a reading command found and did not find. They do not leave the node either.
+  struct Lookups {
+    std::uint16_t hits = 0, misses = 0;
+  } lookups{};
 };
 struct ResponseOp {
   std::variant<std::monostate, RangeResult, PutResult, DeleteRangeResult, TxnResult, DataResult>
@@ -210,6 +214,7 @@ struct KeyspacesResult {
   std::vector<Orphan> orphans = {};  // kOrphans
   std::vector<Obstacle> obstacles = {};
   std::string next = {};  // kObstacles: where to go on; empty: that was all
+  std::vector<std::uint64_t> used_bytes = {};  // of each rule that has a quota, on this node
 };
 
 enum class Fate : std::uint8_t {
@@ -289,6 +294,9 @@ struct StatusResult {
   std::uint64_t expiring_keys = 0;    // keys with a TTL
   std::uint64_t base_live_bytes = 0;  // of base_bytes; the rest is free and will be given back
   std::uint64_t conflicts = 0;        // AP: entries ever recorded
+  // Since the start, in all keyspaces.
+  std::uint64_t expired_keys = 0, evicted_keys = 0, condition_conflicts = 0;
+  std::uint64_t changes = 0;  // the sum of the revisions of all replication groups
   std::uint64_t tombstones = 0;       // AP: of deletes that not every member is known to have yet
   Micros complete_age = -1;           // AP: every write of any member that is older is here
   std::string vector_text;            // AP: version vector, canonical
@@ -347,9 +355,15 @@ struct Conflict {
   std::string keyspace = {};
 };
 inline constexpr std::string_view kOrphanRule = "orphan";
+// Two replicas have each accepted a conditional write to one key, without seeing the other.
+struct ConditionConflict {
+  std::string key;
+  std::string first_id, second_id;  // as in Conflict
+};
 struct ConflictsResult {
   std::vector<Conflict> conflicts;
   std::uint64_t total = 0, dropped = 0;  // ever recorded; bodies dropped for the byte budget
+  std::vector<ConditionConflict> conditions = {};  // the latest that this node has merged
 };
 struct SessionResult {
   bool holds = false;  // all that was asked for

@@ -51,6 +51,7 @@ struct PutRequest {
   bool prev_kv = false;
   bool ignore_value = false;
   bool ignore_lease = false;
+  bool from_redis = false;  // from cluster version 5; see cp/state/redis_history.h
 };
 struct DeleteRangeRequest {
   KeyRange range;
@@ -105,6 +106,8 @@ struct RequestOp {
 struct CompactRequest {
   std::int64_t revision = 0;
   bool physical = false;  // answered only when what is forgotten has left this node's disk
+  // Only a leader sets it, to release only the history of Redis writes (cp/state/redis_history.h).
+  std::optional<std::uint64_t> redis_bytes = {};
 };
 
 // The digest of every change up to a revision, by which members can be compared.
@@ -242,7 +245,7 @@ struct KeyspaceRequest {
     kDropOrphans,
     kObstacles,     // what the node asked has that keeps it from the rule's mode
     kCertificates,  // its rule in each epoch that began with a change of mode
-    kConfigure,     // sets the rule's `scripts` if given, and otherwise its consistency levels
+    kConfigure,     // sets the rule's given `scripts` and `options`, or else its levels
   };
   Action action = Action::kList;
   // Its prefix, mode and what it is created with; dropped, with all its keys: its prefix.
@@ -423,6 +426,7 @@ struct Request {
   bool wants_token = false;      // the protocol can return Reply::session
   // It is pipelined behind a CP write. It keeps its place among the node's writes, also as a read.
   bool follows_write = false;
+  bool is_over_quota = false;  // the node sets it if the keyspace has no room for more data
 };
 
 // The order that the node has given to a request, relative to the later requests of its connection.

@@ -29,7 +29,8 @@ enum class StreamKind : std::uint8_t {
   kSyncReplies = 4,   // AP: to it
   kConflicts = 5,     // AP: pages of the conflict log
   kPubSub = 6,
-  kCopy = 7,  // AP: the initial snapshot of a joining node
+  kCopy = 7,      // AP: the initial snapshot of a joining node
+  kAccesses = 8,  // node/machine/cache/cache_keeper.h
 };
 
 struct StreamId {

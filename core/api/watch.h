@@ -79,6 +79,7 @@ struct WatchOptions {
   Caller caller = {};
   bool require_leader = false;  // the stream ends when its node knows of no leader for a while
   bool key_events = false;      // in place of changes: what engine/key_events.h says of them
+  bool skips_databases = false;  // the reader drops the keys of the numbered databases
 };
 
 }  // namespace capstan

@@ -1,6 +1,7 @@
 // Every bound on one page. Past a bound a client gets a clear error; nothing grows without one.
 #pragma once
 
+#include <algorithm>
 #include <cstddef>
 #include <cstdint>
 
@@ -22,6 +23,8 @@ inline constexpr std::size_t kTxnDepthMax = 8;
 // An ordered transaction, such as a Redis command or MULTI, from cluster version 4.
 inline constexpr std::size_t kBulkBytesMax = 10 * 1024 * 1024;
 inline constexpr std::size_t kBulkOpsMax = 250'000;
+// A value of the Redis protocol, from cluster version 5.
+inline constexpr std::size_t kValueBytesMax = 8 * 1024 * 1024;
 
 constexpr std::size_t ordered_ops_max(ClusterVersion active) {
   return active >= ClusterVersion::k4 ? kBulkOpsMax : kTxnOpsMaxInOrder;
@@ -35,9 +38,14 @@ struct InputLimits {
   std::size_t bulk_bytes = kBulkBytesMax;  // 0 if --max-request-bytes is given; never logged
   friend bool operator==(const InputLimits&, const InputLimits&) = default;
 
-  // The limit of an ordered transaction. `request_bytes` still limits each of its arguments.
+  // The limit of an ordered transaction.
   std::size_t ordered_bytes(ClusterVersion active) const {
     return active >= ClusterVersion::k4 && bulk_bytes > request_bytes ? bulk_bytes : request_bytes;
+  }
+  // The limit of each of its arguments.
+  std::size_t argument_bytes(ClusterVersion active) const {
+    if (active < ClusterVersion::k5) return request_bytes;
+    return std::max(request_bytes, std::min(bulk_bytes, kValueBytesMax));
   }
   InputLimits at_least_default() const {
     return {request_bytes > kRequestBytesMax ? request_bytes : kRequestBytesMax,
@@ -54,10 +62,19 @@ struct RequestLimits {
   InputLimits input = {};  // above the default only in a CP command, which carries it
   // Selects the charges, the fixed limits and the script sandbox of cluster version 4.
   bool version_4 = false;
+  // Also selects the commands, the scan cursors and the value limit of cluster version 5.
+  bool version_5 = false;
+  bool no_growth = false;  // the store is full, so the request is refused if it adds data
   friend bool operator==(const RequestLimits&, const RequestLimits&) = default;
 
   RequestLimits at(ClusterVersion active) const {
-    return {read_bytes, reply_bytes, write_bytes, input, active >= ClusterVersion::k4};
+    RequestLimits limits = *this;
+    limits.version_4 = active >= ClusterVersion::k4;
+    limits.version_5 = active >= ClusterVersion::k5;
+    return limits;
+  }
+  std::size_t value_bytes() const {
+    return std::max(input.request_bytes, version_5 ? kValueBytesMax : 0);
   }
 };
 inline constexpr std::uint64_t kRequestLimitMin = std::uint64_t{16} << 20;  // of each option

@@ -33,13 +33,26 @@ std::optional<CompactRequest> Compactor::auto_compaction() {
   return CompactRequest{.revision = static_cast<std::int64_t>(to.value)};
 }
 
+const Mvcc::Sweep* Compactor::running_sweep() const {
+  if (progress().under_way()) return &progress();
+  return redis_progress().under_way() ? &redis_progress() : nullptr;
+}
+
+Revision Compactor::goal_of(const Mvcc::Sweep& sweep) const {
+  return sweep.is_of_redis ? ctx_.machine.mvcc().redis_history().released()
+                           : ctx_.machine.facts().compacted;
+}
+
+// A compaction goes first. It also erases the history of Redis writes up to its revision.
 void Compactor::begin_sweep() {
-  const Revision compacted = ctx_.machine.facts().compacted;
-  if (compacted <= progress().swept) return;
+  const Mvcc::Sweep& sweep = goal_of(progress()) > progress().swept ? progress() : redis_progress();
+  const Revision compacted = goal_of(sweep);
+  if (compacted <= sweep.swept) return;
   if (wanted_since_ < 0) wanted_since_ = ctx_.now.monotonic;
-  const Revision target =
-      Mutants::on(Mutant::kSweepAheadOfBase) ? compacted : log_.checkpointed_compaction();
-  if (target <= progress().swept) {
+  const Revision checkpointed =
+      sweep.is_of_redis ? log_.checkpointed_release() : log_.checkpointed_compaction();
+  const Revision target = Mutants::on(Mutant::kSweepAheadOfBase) ? compacted : checkpointed;
+  if (target <= sweep.swept) {
     if (!ctx_.table.freezing()) log_.request_checkpoint();
     return;
   }
@@ -47,21 +60,22 @@ void Compactor::begin_sweep() {
   if (ranges_.blocks_sweep(target)) return;
   CAPSTAN_ASSERT(target <= compacted);
   wanted_since_ = -1;
-  ctx_.machine.begin_sweep(target);
+  ctx_.machine.begin_sweep(target, sweep.is_of_redis);
 }
 
 void Compactor::sweep() {
   answer_waiters();
   if (ctx_.installing || slice_running_ || ctx_.now.monotonic < rests_until_) return;
-  if (!progress().under_way()) begin_sweep();
-  if (!progress().under_way()) return;
+  if (running_sweep() == nullptr) begin_sweep();
+  const Mvcc::Sweep* running = running_sweep();
+  if (running == nullptr) return;
   slice_running_ = true;
   const auto after = std::make_shared<Mvcc::Sweep>();
   const std::size_t rows = ctx_.config.sweep_changes;
   const Mvcc::SweepBudget budget{.changes = SweepBatch::kChanges / kSweepChanges * rows,
                                  .rows = rows};
   ctx_.disk.amend(
-      [from = progress(), budget, after](const BaseView& base) -> Result<std::vector<Change>> {
+      [from = *running, budget, after](const BaseView& base) -> Result<std::vector<Change>> {
         Result<Mvcc::SweepSlice> slice = Mvcc::sweep_slice(base, from, budget);
         if (!slice) return std::unexpected(slice.error());
         *after = slice->after;
@@ -69,7 +83,8 @@ void Compactor::sweep() {
       },
       ctx_.guard([this, after, begun = ctx_.now.monotonic] {
         slice_running_ = false;
-        const bool behind = ctx_.machine.facts().compacted > progress().target;
+        const bool behind = goal_of(progress()) > progress().target ||
+                            goal_of(redis_progress()) > redis_progress().target;
         rests_until_ = ctx_.now.monotonic + (behind ? 0 : kSweepRest * ctx_.since(begun));
         ctx_.machine.swept(*after);
         answer_waiters();

@@ -1,6 +1,8 @@
 // Requests automatic compactions, sweeps compacted history from the base, and answers the clients
 // that wait for a physical compaction.
 //
+// The history of Redis writes (cp/state/redis_history.h) has a sweep with the same rules.
+//
 // The disk sweeps one slice at a time. A sweep covers only compactions that are checkpointed, so a
 // restart knows of them. It waits for long ranges, and briefly for watches, that need the history.
 #pragma once
@@ -43,6 +45,11 @@ class Compactor {
 
  private:
   const Mvcc::Sweep& progress() const { return ctx_.machine.mvcc().sweep_state(); }
+  const Mvcc::Sweep& redis_progress() const { return ctx_.machine.mvcc().redis_sweep_state(); }
+  // Null if no sweep is under way.
+  const Mvcc::Sweep* running_sweep() const;
+  // The revision that a sweep should reach.
+  Revision goal_of(const Mvcc::Sweep& sweep) const;
   void begin_sweep();
 
   const Context& ctx_;

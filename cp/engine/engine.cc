@@ -22,6 +22,7 @@
 #include "cp/engine/engine_state.h"
 #include "cp/engine/records.h"
 #include "cp/raft/mutants.h"
+#include "cp/state/keyspace_usage.h"
 #include "cp/state/live_rows.h"
 #include "cp/state/row_loads.h"
 #include "datatypes/data_expiry.h"
@@ -280,7 +281,8 @@ void Engine::State::tick_components() {
   if (verified.alarm) submit_own(own_alarm(config.self, AlarmType::kCorrupt, *verified.alarm));
   proposals.resend(false);
   if (const auto compaction = compactor.auto_compaction()) submit_own(*compaction);
-  if (const auto raise = space.check_quota()) {
+  if (const auto release = redis_retention.tick(space.quota())) submit_own(*release);
+  if (const auto raise = space.check_quota(redis_retention.freeable_bytes())) {
     submit_own(own_alarm(config.self, AlarmType::kNoSpace, *raise));
   }
   space.tick();
@@ -288,6 +290,10 @@ void Engine::State::tick_components() {
   const bool has_element_rows = !machine.mvcc().live().pages().is_complete();
   if (has_element_rows && !ctx.installing && may_build_indexes(config, table)) {
     rank_indexes.step(config.cluster_version());
+  }
+  constexpr std::size_t kUsageRowsPerTick = 8192, kColdUsageRowsPerTick = 256;
+  if (!ctx.installing) {
+    machine.count_usage(ctx.base.is_cold() ? kColdUsageRowsPerTick : kUsageRowsPerTick);
   }
   converter.tick();
   history.tick();
@@ -540,6 +546,8 @@ void Engine::State::describe(StatusResult& status) const {
   status.applied = ctx.applied.index.value;
   status.revision = machine.revision();
   status.compacted = machine.facts().compacted;
+  status.expired_keys = machine.mvcc().removals().expired;
+  status.evicted_keys = machine.mvcc().removals().evicted;
   status.durability = ctx.disk.durability();
   status.keys =
       applying && ctx.task.suspended() ? applying->keys : machine.facts().keys + collections(table);
@@ -695,6 +703,13 @@ std::expected<std::unique_ptr<TableSnapshot>, Refusal> Engine::snapshot() {
 void Engine::describe(StatusResult& status) const { state_->describe(status); }
 std::optional<std::string> Engine::trouble() const { return state_->trouble(); }
 Micros Engine::disk_stall() const { return state_->stalls.disk_stall(); }
+std::uint64_t Engine::used_bytes(const KeyspaceRule& rule) const {
+  return state_->machine.mvcc().usage().bytes_of(rule);
+}
+
+// The rows of a retired collection are due at time 0.
+bool Engine::is_reclaiming() const { return state_->machine.mvcc().moments().maybe_due(0); }
+
 void Engine::set_quota(std::uint64_t bytes) { state_->space.set_quota(bytes); }
 const Raft& Engine::raft() const { return state_->raft; }
 Index Engine::applied() const { return state_->ctx.applied.index; }

@@ -77,6 +77,9 @@ class Engine final : public capstan::Engine {
   void stop(std::move_only_function<void()> done) override;
   // The applied state, for a backup. Reason::kRecovering means that a later call may succeed.
   std::expected<std::unique_ptr<TableSnapshot>, Refusal> snapshot();
+  std::uint64_t used_bytes(const KeyspaceRule& rule) const override;
+  // Whether used_bytes() may still count a collection that has been removed.
+  bool is_reclaiming() const;
   void set_quota(std::uint64_t bytes);  // in place of the configuration's
 
   // For oracles and tests. The digest covers every change of the state since revision 1, in order,

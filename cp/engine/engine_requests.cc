@@ -15,6 +15,9 @@
 #include "cp/raft/mutants.h"
 #include "cp/state/txn.h"
 #include "datatypes/data_command.h"
+#include "datatypes/data_size.h"
+#include "engine/request_check.h"
+#include "engine/request_traits.h"
 
 namespace capstan::cp {
 namespace {
@@ -25,6 +28,20 @@ bool always_decodes(const TxnRequest& txn) {
   const auto& op = txn.success.front().op;
   const auto* data = std::get_if<DataRequest>(&op);
   return data != nullptr ? command_of(*data) != nullptr : std::holds_alternative<PutRequest>(op);
+}
+
+// Returns whether the log can judge the write by its effect. A put becomes a transaction for that.
+bool prepare_for_full_store(RequestBody& body, ClusterVersion active, bool is_disk_full) {
+  if (active < ClusterVersion::k5 || !is_redis_request(body) ||
+      (is_disk_full && request_bytes(body) > kFullDiskRequestBytesMax)) {
+    return false;
+  }
+  if (auto* put = std::get_if<PutRequest>(&body)) {
+    TxnRequest txn{.compare = {}, .success = {}, .failure = {}, .in_order = true};
+    txn.success.push_back({std::move(*put)});
+    body = std::move(txn);
+  }
+  return true;
 }
 
 void list_keyspaces(const Keyspaces& keyspaces, const KeyspaceRequest& request, Reply& out) {
@@ -128,6 +145,12 @@ std::optional<Refusal> Engine::State::dispatch(Request& request, Answer& answer)
   const auto write = [&](const auto&... complete) {
     Who who;
     options.adds_data = takes_space(request.body);
+    if (std::optional<Refusal> full = options.adds_data ? lack_of_room(request) : std::nullopt) {
+      options.no_room = std::make_shared<const Refusal>(*std::move(full));
+      options.adds_data = !prepare_for_full_store(request.body, config.cluster_version(),
+                                                  space.write_refusal(true).has_value());
+      options.has_budget |= !options.adds_data;
+    }
     if (Verdict no = damage ? damage : check_write(request, options.adds_data, invalid, who)) {
       return no;
     }
@@ -226,6 +249,14 @@ std::optional<Refusal> Engine::State::dispatch(Request& request, Answer& answer)
   return std::visit(handlers, request.body);
 }
 
+std::optional<Refusal> Engine::State::lack_of_room(const Request& request) const {
+  if (machine.alarms().denies_space(machine.keyspaces().rules(), request.body)) {
+    return alarm_refusal(AlarmType::kNoSpace);
+  }
+  if (auto no = space.write_refusal(true)) return no;
+  return request.is_over_quota ? std::optional(keyspace_quota_refusal()) : std::nullopt;
+}
+
 // Sets `who`. A non-empty `invalid` is reported only to a caller that has access.
 std::optional<Refusal> Engine::State::check_write(const Request& request, bool adds_data,
                                                   std::string_view invalid, Who& who) {
@@ -239,10 +270,7 @@ std::optional<Refusal> Engine::State::check_write(const Request& request, bool a
     if (auto no = access.denied(who, request.body)) return no;
   }
   if (!invalid.empty()) return Refusal{Reason::kInvalid, std::string(invalid)};
-  if (adds_data && machine.alarms().any(AlarmType::kNoSpace)) {
-    return alarm_refusal(AlarmType::kNoSpace);
-  }
-  if (auto no = space.write_refusal(adds_data)) return no;
+  if (auto no = adds_data ? lack_of_room(request) : space.write_refusal(false)) return no;
   if (quorum.unavailable()) return quorum.refusal(kNotApplied);
   return std::nullopt;
 }
@@ -259,6 +287,9 @@ void Engine::State::answer_write(Applied&& applied, Index index) {
   stalls.on_own_write_applied();
   std::optional<Proposals::Write> write = proposals.take_applied(applied.id.sequence.value);
   if (!write) return;
+  if (applied.refusal && applied.refusal->reason == Reason::kNoSpace && write->options.no_room) {
+    return write->answer(ctx.refusal(*write->options.no_room));
+  }
   if (applied.refusal) return write->answer(refused_by_log(*std::move(applied.refusal)));
   Reply out = ctx.reply();
   out.header.revision = applied.revision;

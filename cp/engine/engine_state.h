@@ -33,6 +33,7 @@
 #include "cp/engine/read_executor.h"
 #include "cp/engine/read_queue.h"
 #include "cp/engine/reconfiguration.h"
+#include "cp/engine/redis_retention.h"
 #include "cp/engine/snapshot.h"
 #include "cp/engine/space_monitor.h"
 #include "cp/engine/stall_monitor.h"
@@ -81,6 +82,7 @@ struct Engine::State {
   void submit_own(RequestBody body, Answer answer = [](Reply&&) {});
   std::optional<Refusal> check_member() const;
   std::optional<Refusal> dispatch(Request& request, Answer& answer);
+  std::optional<Refusal> lack_of_room(const Request& request) const;
   std::optional<Refusal> check_write(const Request& request, bool adds_data,
                                      std::string_view invalid, Who& who);
   std::optional<Refusal> check_linearizable_read() const;
@@ -126,6 +128,7 @@ struct Engine::State {
   OrderedReads ordered_reads{ctx, proposals, leases};
   ReadExecutor executor{ctx, members, quorum, access, leases, ranges, budget};
   WatchService watches{ctx, access};
+  RedisRetention redis_retention{ctx};
   Compactor compactor{ctx, log, ranges, watches.watches()};
   RankIndexBuilder rank_indexes{table, Space::kNow};
   ElementConverter converter{ctx, space, log};

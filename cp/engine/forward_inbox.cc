@@ -55,7 +55,7 @@ std::optional<Refusal> ForwardInbox::accept(MemberId from, Forward& forward) {
     needs_time = needs_time || (decoded && tells_life(decoded->body));
     if (!decoded || decoded->id.actor != forward.origin) {
       no = {Reason::kInvalid, "refused: the leader cannot decode the command"};
-    } else if (auto no_space = space_.write_refusal(takes_space(decoded->body))) {
+    } else if (auto no_space = space_.write_refusal(takes_space(*decoded))) {
       no = std::move(no_space);
     } else if (auto dropped = dropped_keyspace_refusal(ctx_, *decoded)) {
       no = std::move(dropped);

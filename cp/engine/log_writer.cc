@@ -11,6 +11,7 @@ namespace capstan::cp {
 void LogWriter::adopt_state() {
   checkpointed_ = recorded_commit_ = ctx_.applied.index;
   checkpointed_compaction_ = ctx_.machine.facts().compacted;
+  checkpointed_release_ = ctx_.machine.mvcc().redis_history().released();
   durable_keyspaces_ = ctx_.machine.keyspaces().version();
 }
 
@@ -135,11 +136,13 @@ void LogWriter::checkpoint(std::move_only_function<void()> done) {
   if (apart) ctx_.machine.save(position);
   if (Mutants::on(Mutant::kLogDroppedEarly)) release_log(index);
   const Revision compacted = ctx_.machine.facts().compacted;
-  auto finish = [this, index, compacted, done = std::move(done)]() mutable {
+  const Revision released = ctx_.machine.mvcc().redis_history().released();
+  auto finish = [this, index, compacted, released, done = std::move(done)]() mutable {
     ctx_.table.thaw_done();
     schedule_.done(ctx_.now.monotonic);
     checkpointed_ = index;
     checkpointed_compaction_ = compacted;
+    checkpointed_release_ = released;
     ctx_.raft.checkpointed(index);
     done();
     release_log(checkpointed_);

@@ -63,6 +63,7 @@ class LogWriter {
   Index checkpointed() const { return checkpointed_; }
   bool is_dirty() const { return ctx_.applied.index != checkpointed_ || changed_locally_; }
   Revision checkpointed_compaction() const { return checkpointed_compaction_; }
+  Revision checkpointed_release() const { return checkpointed_release_; }  // of Redis history
   WriteNumber durable_write() const { return durable_write_; }
   bool is_idle() const { return durable_write_ == last_write_; }
   const PastLog& past() const { return past_; }
@@ -88,7 +89,7 @@ class LogWriter {
 
   CheckpointSchedule schedule_;
   Index checkpointed_;
-  Revision checkpointed_compaction_;
+  Revision checkpointed_compaction_, checkpointed_release_;
   bool changed_locally_ = false;
   bool checkpoint_due_ = false;  // it waits until the local log has caught up
   bool wal_damaged_ = false;     // the damage stays in the WAL until a checkpoint has passed it

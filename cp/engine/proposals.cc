@@ -10,6 +10,7 @@
 #include "cp/raft/mutants.h"
 #include "datatypes/script_call.h"
 #include "engine/request_cost.h"
+#include "engine/request_traits.h"
 #include "engine/write_timeout.h"
 
 namespace capstan::cp {
@@ -113,6 +114,7 @@ std::optional<Refusal> Proposals::encode(Request& request, const Who& who, Write
     limits = request.caller.node_itself ? RequestLimits().at(version) : client_limits();
     // The leader returns pending list elements that another node has accepted.
     if (request.caller.node_itself) limits->input = kInputLimitsMax;
+    limits->no_growth = write.options.no_room != nullptr;
   }
   ++last_sequence_;
   std::optional<std::vector<KeyRange>> channels;
@@ -136,7 +138,7 @@ std::optional<Refusal> Proposals::encode(Request& request, const Who& who, Write
   if (request.caller.node_itself && is_version_2) {
     // A mode switch carries values that another node has accepted.
     bytes_max = kInputLimitsMax.request_bytes + kEntryBytesMax;
-  } else if (txn != nullptr && txn->in_order) {
+  } else if (is_redis_request(request.body)) {
     bytes_max = std::max(bytes_max, ctx_.config.input_limits.ordered_bytes(version));
   }
   if (write.command.size() > bytes_max + kKeyBytesMax) {
@@ -147,6 +149,11 @@ std::optional<Refusal> Proposals::encode(Request& request, const Who& who, Write
     return Refusal{Reason::kInvalid,
                    "refused: the request has a field that is out of range, or too many "
                    "operations in a nested transaction. Not applied."};
+  }
+  // Refused writes must not fill the WAL of a full store, so a short one is tried here first.
+  if (limits && limits->no_growth && !ctx_.installing && is_surely_within(write.cost, *limits)) {
+    const std::optional<Refusal> why = ctx_.machine.try_within(write.command, *limits);
+    if (why && why->reason == Reason::kNoSpace) return *write.options.no_room;
   }
   // No member can refuse a logged command that has no limits, so it runs on the local state first.
   if (limits || request.caller.node_itself || ctx_.installing ||

@@ -37,6 +37,8 @@ class Proposals {
   // The properties of a write that depend on its request type.
   struct Options {
     bool adds_data = false;
+    // Set if the store is full. The write gets this refusal if it proves to add data.
+    std::shared_ptr<const Refusal> no_room = {};
     bool has_budget = false;      // its command carries the request limits
     bool always_decodes = false;  // it needs no trial decoding
     MemberId member;              // the subject of a membership change; 0: it is none

@@ -41,8 +41,12 @@ class RangeScheduler::Stream final : public RangeStream {
           Refusal{Reason::kShuttingDown, "refused: the node is shutting down. Use another node."});
     }
     const Mvcc& mvcc = ctx_.machine.mvcc();
-    const bool swept = walk_.at < mvcc.sweep_state().target ||
-                       (mvcc.lost_cut_links() && walk_.at < mvcc.facts().compacted);
+    const Revision freed =
+        mvcc.lost_cut_links() ? mvcc.redis_history().released() : mvcc.redis_sweep_state().target;
+    const bool swept =
+        walk_.at < mvcc.sweep_state().target ||
+        (mvcc.lost_cut_links() && walk_.at < mvcc.facts().compacted) ||
+        walk_.at < mvcc.redis_history_begins(KeyBounds(request_.range), walk_.at.value, freed);
     if (!refusal_ && swept && !Mutants::on(Mutant::kSweepUnderRange)) {
       refusal_ = {Reason::kCompacted, "refused: revision " + std::to_string(walk_.at.value) +
                                           " was compacted during the read. Try again."};
@@ -97,7 +101,7 @@ std::optional<Refusal> RangeScheduler::read(const RequestBody& body,
     return machine.read(request, out.body.emplace<RangeResult>(),
                         limits_for_read(body, ctx_.config.request_limits));
   }
-  if (auto refusal = machine.mvcc().check_revision(request.revision)) return refusal;
+  if (auto refusal = machine.mvcc().check_revision(request)) return refusal;
   const Micros now = machine.mvcc().clock().now(machine.leases().facts().time);
   Mvcc::RangeWalk walk = machine.mvcc().begin_range(request, now / kMillisecond);
   if (walk.done) return machine.read(request, out.body.emplace<RangeResult>());

@@ -16,21 +16,22 @@ bool entry_adds_data(const Entry& entry) {
     const std::optional<Command> command = decode_command(in.bytes());
     if (!command) continue;
     const auto* step = std::get_if<KeyspaceStep>(&command->body);
-    if (step != nullptr ? !step->rows.empty() : takes_space(command->body)) return true;
+    if (step != nullptr ? !step->rows.empty() : takes_space(*command)) return true;
   }
   return false;
 }
 
 }  // namespace
 
-std::optional<bool> SpaceMonitor::check_quota() {
+std::optional<bool> SpaceMonitor::check_quota(std::uint64_t freeable_bytes) {
   constexpr std::uint64_t kHysteresis = 20;  // the alarm clears at a twentieth below the quota
   if (ctx_.since(quota_checked_at_) < kSecond || ctx_.stopping) return std::nullopt;
   quota_checked_at_ = ctx_.now.monotonic;
   const std::optional<bool> automatic =
       ctx_.machine.alarms().raised_by_itself(ctx_.config.self, AlarmType::kNoSpace);
   const bool raised = automatic.has_value();
-  const std::uint64_t used = ctx_.base.bytes_live() + ctx_.table.bytes();
+  const std::uint64_t stored = ctx_.base.bytes_live() + ctx_.table.bytes();
+  const std::uint64_t used = stored - std::min(stored, freeable_bytes);
   const bool over = quota_bytes_ != 0 && used > quota_bytes_;
   const bool room = quota_bytes_ == 0 || used < quota_bytes_ - quota_bytes_ / kHysteresis;
   if (raised ? !*automatic || !room : !over) return std::nullopt;

@@ -30,7 +30,7 @@ class SpaceMonitor {
   void set_quota(std::uint64_t bytes) { quota_bytes_ = bytes; }
   std::uint64_t quota() const { return quota_bytes_; }
   // Returns true to raise NOSPACE, false to clear it. The result repeats until the change applies.
-  std::optional<bool> check_quota();
+  std::optional<bool> check_quota(std::uint64_t freeable_bytes);
   void tick();
   // Records a member's own report. Returns true if it is a change.
   bool set_full(MemberId member, bool full) {

@@ -7,7 +7,8 @@ namespace capstan::cp {
 std::unique_ptr<WatchStream> WatchService::open(WatchOptions options,
                                                 std::optional<Refusal> refusal) {
   if (refusal) return watches_.open_ended(std::move(options), *std::move(refusal));
-  auto why_not = [this, caller = options.caller, who = access_.authenticate(options.caller)](
+  auto why_not = [this, caller = options.caller, who = access_.authenticate(options.caller),
+                  skips_databases = options.skips_databases](
                      const KeyRange& range) mutable -> std::optional<Refusal> {
     // The stream may have been opened before this node had the current signing key.
     if (!who || !*who) who = access_.authenticate(caller);
@@ -16,8 +17,13 @@ std::unique_ptr<WatchStream> WatchService::open(WatchOptions options,
       return watch_denial(caller, who.has_value());
     }
     const Keyspaces& keyspaces = ctx_.machine.keyspaces();
-    return keyspace_refusal(keyspaces.rules(), RequestBody(RangeRequest{range}), {UINT64_MAX},
-                            keyspaces.checks_initial_rules());
+    for (KeyRange& part : watched_ranges(range, skips_databases)) {
+      if (auto why = keyspace_refusal(keyspaces.rules(), RequestBody(RangeRequest{std::move(part)}),
+                                      {UINT64_MAX}, keyspaces.checks_initial_rules())) {
+        return why;
+      }
+    }
+    return std::nullopt;
   };
   if (!options.key_events) return watches_.open(std::move(options), std::move(why_not));
   ctx_.machine.key_events().want(true);

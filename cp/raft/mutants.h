@@ -123,6 +123,11 @@ enum class Mutant {
   kPartCountedAsCollection = 161,    // a half-converted collection is counted twice, or not at all
   kKeptValuePurged = 162,            // the purge erases a history row that a page refers to
   kReleasedRowStays = 163,           // such a row outlasts its element
+  kFreedHistoryRead = 164,           // an old revision is read after Redis history was freed
+  kEtcdHistoryFreed = 165,           // a Redis write frees the history of an etcd client's key
+  kOlderHistoryLeaks = 166,          // it frees only the last of the changes that precede it
+  kUsageCountedTwice = 167,          // a write ahead of the walk adds to the size of its keyspace
+  kFullStoreGrows = 168,             // a full store runs a script that adds data
 };
 
 struct Mutants {

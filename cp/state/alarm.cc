@@ -78,12 +78,14 @@ bool Alarms::any(AlarmType type) const {
   return std::ranges::any_of(alarms_, [type](const auto& row) { return row.first.type == type; });
 }
 
-bool Alarms::stops_changes() const {
-  return std::ranges::any_of(alarms_, [](const auto& row) {
+bool Alarms::has_manual(AlarmType type) const {
+  return std::ranges::any_of(alarms_, [type](const auto& row) {
     const auto& [alarm, by_itself] = row;
-    return alarm.type == AlarmType::kCorrupt && !by_itself;
+    return alarm.type == type && !by_itself;
   });
 }
+
+bool Alarms::stops_changes() const { return has_manual(AlarmType::kCorrupt); }
 
 std::optional<bool> Alarms::raised_by_itself(MemberId member, AlarmType type) const {
   const auto at = alarms_.find({member, type});
@@ -94,9 +96,6 @@ std::optional<Refusal> Alarms::refusal(const Command& command) const {
   if (alarms_.empty()) return std::nullopt;
   if (stops_changes() && changes_something(command)) {
     return Refusal{Reason::kCorrupt, "the CORRUPT alarm is active"};
-  }
-  if (any(AlarmType::kNoSpace) && takes_space(command.body)) {
-    return Refusal{Reason::kNoSpace, "the NOSPACE alarm is active"};
   }
   return std::nullopt;
 }

@@ -14,6 +14,7 @@
 
 #include "core/storage/table.h"
 #include "cp/state/command.h"
+#include "engine/request_keys.h"
 
 namespace capstan::cp {
 
@@ -33,13 +34,21 @@ class Alarms {
   bool stops_changes() const;
   // Did this member raise it by itself? nullopt: it is not raised.
   std::optional<bool> raised_by_itself(MemberId member, AlarmType type) const;
-  // Why a command may not be applied now.
+  // Why a command may not be applied now, apart from denies_space().
   std::optional<Refusal> refusal(const Command& command) const;
+  // Whether NOSPACE applies to a request. A keyspace that evicts has a quota of its own, so only an
+  // operator's alarm applies to it.
+  template <class Body>
+  bool denies_space(const KeyspaceRules& rules, const Body& body) const {
+    return any(AlarmType::kNoSpace) && takes_space(body) &&
+           (has_manual(AlarmType::kNoSpace) || !stays_in_evicting_keyspaces(rules, body));
+  }
   // One number of all of them.
   std::uint64_t digest() const { return digest_; }
 
  private:
   void store();
+  bool has_manual(AlarmType type) const;
 
   Table& table_;
   std::map<MemberAlarm, bool> alarms_;  // raised by the member itself?

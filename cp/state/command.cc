@@ -20,6 +20,9 @@
 //   Command::checks_initial_rules.
 // - It also adds kind 27, a batch: b writes (cp/state/write_batch.h). A batch has limits, no
 //   request ID, and the write ID of its first write.
+// - It also adds the prefixes 28 and 29. They are 24 and 25 for RequestLimits::version_5, and 30
+//   can precede them for RequestLimits::no_growth. A put has the flag 8 if it is from Redis, and a
+//   compaction can end with v CompactRequest::redis_bytes.
 // - An auth secret is a libsodium password hash, or the 32-byte token key for action 0 (enable).
 // - A member change (kind 13) is only forwarded to the leader, which appends a configuration
 //   (cp/raft/config.cc) instead. That lists the last 1,000 removals in order.
@@ -49,6 +52,7 @@ constexpr std::uint8_t kFormatsWithEpoch = 2;  // added to one of these: behind 
 constexpr std::uint8_t kWithStandardLimits = 21;
 constexpr std::uint8_t kWithOwnLimits = 22;
 constexpr std::uint8_t kWithVersion4 = 24, kWithVersion4AndChannels = 25;
+constexpr std::uint8_t kWithVersion5 = 28, kWithVersion5AndChannels = 29, kWithNoGrowth = 30;
 constexpr RequestLimits kStandardLimits{512 << 20, 64 << 20, 64 << 20};
 
 enum class Kind : std::uint8_t {
@@ -119,7 +123,7 @@ void fields(auto io, Like<PutView, PutRequest> auto& put) {
   io.bytes(put.key);
   io.bytes(put.value);
   io.signed_varint(put.lease);
-  io.flags(put.prev_kv, put.ignore_value, put.ignore_lease);
+  io.flags(put.prev_kv, put.ignore_value, put.ignore_lease, put.from_redis);
 }
 
 void fields(auto io, Like<DeleteRangeRequest> auto& erase) {
@@ -217,8 +221,12 @@ void fields(auto io, Like<LayoutUpgrade> auto& upgrade) {
   io.require(upgrade.to_pages);
 }
 
+void fields(auto io, Like<CompactRequest> auto& compact) {
+  io.signed_varint(compact.revision);
+  if (io.has_tail(compact.redis_bytes.has_value())) io.varint(io.content(compact.redis_bytes));
+}
+
 void fields(auto, Like<std::monostate> auto&) {}
-void fields(auto io, Like<CompactRequest> auto& compact) { io.signed_varint(compact.revision); }
 void fields(auto io, Like<LeaseTime> auto& time) { io.varint(time.time, kLeaseTimeMax); }
 void fields(auto io, Like<KeyspaceRequest> auto& keyspace) { change_fields(io, keyspace); }
 void fields(auto io, Like<KeyspaceStep> auto& step) { step_fields(io, step); }
@@ -315,8 +323,12 @@ Kind read_command_head(Reader& in, Command& command) {
   head_fields(Fields(in), command.id, command.request_id, command.who, command.knows,
               command.checks_initial_rules);
   std::uint8_t kind = in.u8();
-  const bool version_4 = kind == kWithVersion4 || kind == kWithVersion4AndChannels;
-  if (kind == kWithVersion4AndChannels)
+  const bool no_growth = kind == kWithNoGrowth;
+  if (no_growth) kind = in.u8();
+  const bool version_5 = kind == kWithVersion5 || kind == kWithVersion5AndChannels;
+  const bool version_4 = version_5 || kind == kWithVersion4 || kind == kWithVersion4AndChannels;
+  if (no_growth && !version_5) in.reject();
+  if (kind == kWithVersion4AndChannels || kind == kWithVersion5AndChannels)
     Fields(in).list(command.channels.emplace(), kAsChannelRange);
   if (version_4) kind = in.u8();
   if (kind == kWithStandardLimits) command.limits = kStandardLimits;
@@ -325,14 +337,21 @@ Kind read_command_head(Reader& in, Command& command) {
         RequestLimits{in.varint(), in.varint(), in.varint(), {in.varint(), in.varint()}};
   }
   if (version_4 && !command.limits) in.reject();
-  if (command.limits) command.limits->version_4 = version_4;
+  if (command.limits) {
+    command.limits->version_4 = version_4;
+    command.limits->version_5 = version_5;
+    command.limits->no_growth = no_growth;
+  }
   return static_cast<Kind>(command.limits ? in.u8() : kind);
 }
 
 void put_limits(std::string& out, RequestLimits limits,
                 const std::optional<std::vector<KeyRange>>& channels) {
+  if (std::exchange(limits.no_growth, false)) put_u8(out, kWithNoGrowth);
+  const bool version_5 = std::exchange(limits.version_5, false);
   if (std::exchange(limits.version_4, false)) {
-    put_u8(out, channels ? kWithVersion4AndChannels : kWithVersion4);
+    put_u8(out, version_5 ? (channels ? kWithVersion5AndChannels : kWithVersion5)
+                          : (channels ? kWithVersion4AndChannels : kWithVersion4));
     if (channels) Fields(out).list(*channels, kAsChannelRange);
   }
   if (limits == kStandardLimits) return put_u8(out, kWithStandardLimits);
@@ -368,7 +387,8 @@ std::string encode_leader_command(const auto& body) {
 }  // namespace
 
 PutView view_of(const PutRequest& put) {
-  return {put.key, put.value, put.lease, put.prev_kv, put.ignore_value, put.ignore_lease};
+  return {put.key, put.value, put.lease, put.prev_kv, put.ignore_value, put.ignore_lease,
+          put.from_redis};
 }
 
 std::string encode_command(const WriteId& id, ByteView request_id, const RequestBody& body,

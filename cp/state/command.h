@@ -28,6 +28,7 @@ struct PutView {
   bool prev_kv = false;
   bool ignore_value = false;
   bool ignore_lease = false;
+  bool from_redis = false;
 };
 
 // What only a leader puts into its own log, under no client's id (cp/state/lease.h).
@@ -138,6 +139,9 @@ bool takes_space(const Body& body) {
                    }
                  }},
       body);
+}
+inline bool takes_space(const Command& command) {
+  return !(command.limits && command.limits->no_growth) && takes_space(command.body);
 }
 // Whether a command can set a TTL.
 template <class Body>

@@ -11,6 +11,9 @@
 //                                     position previous, position skip, b key,
 //                                     [put: v create revision, v version, v lease, rest value]
 //
+// From cluster version 5, `v 0, u8 Writers` can precede the depth of a head, and the high half of
+// a change's kind is its Frees. The digest does not cover that half.
+//
 // A history digest is the XXH3-64 of the value from `kind` onwards, seeded with the previous
 // digest. The chain includes writes overwritten within a transaction. Older rows lack the first
 // nine bytes. Compaction at revision R keeps all changes from R onwards, and each key's last
@@ -19,6 +22,7 @@
 #include "cp/state/history.h"
 
 #include <cstring>
+#include <utility>
 
 #include "core/util/check.h"
 #include "core/util/hash.h"
@@ -28,6 +32,7 @@ namespace {
 
 constexpr std::uint8_t kPut = 1, kDelete = 2;
 constexpr std::uint8_t kDigested = 3;  // a digest, then one of the others
+constexpr int kFreesShift = 4;
 
 }  // namespace
 
@@ -58,6 +63,10 @@ Tip read_tip(Reader& in) {
   Tip tip;
   tip.at = read_place(in);
   tip.depth = in.varint();
+  if (tip.depth == 0) {
+    tip.writers = static_cast<Writers>(in.u8());
+    tip.depth = in.varint();
+  }
   tip.ladder = in.raw(in.left());
   return tip;
 }
@@ -73,11 +82,15 @@ Place Tip::first_above(std::uint64_t revision) const {
 
 // The prefixes of depth + 1 are those of depth that its trailing ones do not reach, depth itself
 // being the last of them.
-Step step_from(const Tip& tip, Place at) {
+Step step_from(const Tip& tip, Place at, Writers writers) {
   CAPSTAN_ASSERT(at > tip.at);
   Step step;
   step.prev = tip.at;
   put_place(step.tip, at);
+  if (writers != Writers::kUnknown) {
+    put_varint(step.tip, 0);
+    put_u8(step.tip, std::to_underlying(writers));
+  }
   put_varint(step.tip, tip.depth + 1);
   const int rungs = std::popcount(tip.depth + 1) - 1;
   Reader in(tip.ladder);
@@ -118,6 +131,7 @@ std::string encode_change(const ChangeView& change, std::uint64_t& digest) {
   }
   digest = xxh3(ByteView(out).substr(begin), digest);
   std::memcpy(out.data() + 1, &digest, sizeof digest);
+  out[begin] = static_cast<char>(out[begin] | std::to_underlying(change.frees) << kFreesShift);
   return out;
 }
 
@@ -132,7 +146,8 @@ ChangeView decode_change(ByteView bytes) {
   change.prev = read_place(in);
   change.skip = read_place(in);
   change.key = in.bytes();
-  if (kind == kPut) {
+  change.frees = static_cast<Frees>(kind >> kFreesShift);
+  if (kind % (1 << kFreesShift) == kPut) {
     change.head = read_head(in);
     change.value = in.raw(in.left());
   }

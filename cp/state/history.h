@@ -41,12 +41,21 @@ struct Place {
 std::string history_key(Place place);
 Place read_history_key(ByteView key);
 
+// Who has written the changes of one key, since cluster version 5 (cp/state/redis_history.h).
+enum class Writers : std::uint8_t {
+  kUnknown,
+  kEtcd,
+  kRedis,  // each change frees the earlier ones
+  kBoth,   // an etcd client has followed Redis clients, and later changes free nothing
+};
+
 // The newest change of a key. The ladder stays encoded, as views into what was decoded; it is
 // walked rarely.
 struct Tip {
   Place at;
   std::uint64_t depth = 0;
   ByteView ladder;  // places, lowest depth first
+  Writers writers = Writers::kUnknown;
 
   // The lowest rung above `revision`, or `at`; `at` must be above it.
   Place first_above(std::uint64_t revision) const;
@@ -62,13 +71,16 @@ struct Step {
   Place prev, skip;
   std::string tip;  // encoded
 };
-Step step_from(const Tip& tip, Place at);
+Step step_from(const Tip& tip, Place at, Writers writers = Writers::kUnknown);
 
 // What stands at a place.
 struct VersionHead {
   std::uint64_t create = 0, version = 0;
   std::int64_t lease = 0;
 };
+// What the sweep of Redis history erases when it passes a change. A delete also erases itself.
+enum class Frees : std::uint8_t { kNothing, kPrevious, kAllEarlier };
+
 struct ChangeView {
   Place prev, skip;
   ByteView key;
@@ -77,6 +89,7 @@ struct ChangeView {
   // Of every change of the store up to this one, in order: XXH3-64 of the change, seeded with the
   // digest before it. nullopt: written before digests were kept.
   std::optional<std::uint64_t> digest = {};
+  Frees frees = Frees::kNothing;
 };
 // `digest`: in, of all changes before; out, with this one.
 std::string encode_change(const ChangeView& change, std::uint64_t& digest);

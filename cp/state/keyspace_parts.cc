@@ -6,6 +6,9 @@
 // 2. Levels, action 9 (set), an empty prefix and table format 3 need cluster version 3. Only format
 // 3 lists the rule of the default keyspace. The last two flags of an orphan need cluster version 5.
 //
+// Options and table format 4 need cluster version 5. A change that has options also has the limits
+// and the levels before them.
+//
 // The step kinds are 0 report, 1 cut over to AP, 2 release CP rows, 3 import rows, 4 fence, 5 cut
 // over to CP, 6 abort, 7 counts and 8 orphans. During pre-copy, a report's vector is the literal
 // `makes ready`, and a changing digest shows progress. In kind 8, the deleted names are rows that
@@ -114,6 +117,15 @@ void level_fields(auto io, Like<Consistency> auto& levels) {
   io.require(levels.is_valid());
 }
 
+void option_fields(auto io, Like<KeyspaceOptions> auto& options) {
+  bool has_conditions = options.conditions.has_value(), has_quota = options.quota.has_value();
+  bool has_eviction = options.eviction.has_value();
+  io.flags(has_conditions, has_quota, has_eviction);
+  if (has_conditions) io.enumeration(io.content(options.conditions), ConditionRule::kLocal);
+  if (has_quota) io.varint(io.content(options.quota));
+  if (has_eviction) io.enumeration(io.content(options.eviction), EvictionPolicy::kVolatileTtl);
+}
+
 void change_fields(auto io, Like<KeyspaceRequest> auto& keyspace) {
   auto& rule = keyspace.rule;
   using enum KeyspaceRequest::Action;
@@ -125,11 +137,15 @@ void change_fields(auto io, Like<KeyspaceRequest> auto& keyspace) {
   io.list(rule.founders, kAsU64);
   io.list(rule.without, kAsU64);
   io.u64(keyspace.wall);
-  if (io.has_tail(has_limits(rule) || !rule.consistency.empty())) {
+  if (io.has_tail(has_limits(rule) || !rule.consistency.empty() || !rule.options.empty())) {
     limit_fields(io, rule);
-    const bool has_levels = io.has_tail(!rule.consistency.empty());
+    const bool has_levels = io.has_tail(!rule.consistency.empty() || !rule.options.empty());
     if (has_levels) level_fields(io, rule.consistency);
-    io.require(has_levels ? !rule.consistency.empty() : has_limits(rule));
+    const bool has_options = io.has_tail(!rule.options.empty());
+    if (has_options) option_fields(io, rule.options);
+    io.require(has_options  ? !rule.options.empty()
+               : has_levels ? !rule.consistency.empty()
+                            : has_limits(rule));
   }
   io.require((!rule.prefix.empty() || keyspace.action > kDrop) && rule.mode >= Mode::kCp);
 }
@@ -162,6 +178,8 @@ template void rule_fields(FieldWriter, const KeyspaceRule&, bool);
 template void rule_fields(FieldReader, KeyspaceRule&, bool);
 template void level_fields(FieldWriter, const Consistency&);
 template void level_fields(FieldReader, Consistency&);
+template void option_fields(FieldWriter, const KeyspaceOptions&);
+template void option_fields(FieldReader, KeyspaceOptions&);
 template void change_fields(FieldWriter, const KeyspaceRequest&);
 template void change_fields(FieldReader, KeyspaceRequest&);
 template void step_fields(FieldWriter, const KeyspaceStep&);

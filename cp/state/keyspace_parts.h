@@ -14,6 +14,7 @@ void orphan_fields(auto io, Like<Orphan> auto& orphan);
 bool needs_whole(const KeyspaceRule& rule);
 void rule_fields(auto io, Like<KeyspaceRule> auto& rule, bool whole);
 void level_fields(auto io, Like<Consistency> auto& levels);
+void option_fields(auto io, Like<KeyspaceOptions> auto& options);
 
 // Without the byte that says which command it is.
 void change_fields(auto io, Like<KeyspaceRequest> auto& keyspace);

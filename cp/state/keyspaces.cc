@@ -332,7 +332,13 @@ std::optional<Refusal> Keyspaces::drop_refusal(const KeyspaceRule& there) const 
   KeyspaceRules then = rules_;
   then.erase(there.prefix);
   const KeyspaceRule& around = then.of(there.prefix);
-  if (around.mode == Mode::kCp && !around.leaving) return std::nullopt;
+  if (around.mode == Mode::kCp && !around.leaving) {
+    if (!around.options.evicts() || there.options.evicts() || !holds_any(there)) return {};
+    return Refusal{Reason::kNotSupported,
+                   "refused: the keys of " + text_of(there) + " would fall to " + text_of(around) +
+                       ", which evicts. Nothing changed. Delete them first, or turn its eviction "
+                       "off."};
+  }
   return Refusal{Reason::kNotSupported, "refused: the keys of " + text_of(there) +
                                             " cannot be moved to the enclosing keyspace " +
                                             text_of(around) +
@@ -344,6 +350,13 @@ std::optional<Refusal> Keyspaces::refusal(const KeyspaceRequest& change) const {
   using Action = KeyspaceRequest::Action;
   const std::string& prefix = change.rule.prefix;
   const KeyspaceRule* there = rules_.find(prefix);
+  if (!(there != nullptr ? there->options : KeyspaceOptions())
+           .with(change.rule.options)
+           .is_valid()) {
+    return Refusal{Reason::kInvalid,
+                   "refused: a keyspace that evicts needs a quota. Nothing changed. Give --quota, "
+                   "or --eviction=noeviction."};
+  }
   if (change.action != Action::kCreate) {
     if (there == nullptr) {
       return Refusal{Reason::kInvalid, "refused: there is no keyspace \"" + prefix +
@@ -429,6 +442,7 @@ KeyspaceRule Keyspaces::begun(const KeyspaceRequest& change) {
   rule.clock_ahead = clock_ahead(change.wall);
   if (!change.rule.consistency.empty()) rule.consistency = change.rule.consistency;
   if (change.rule.scripts) rule.scripts = change.rule.scripts;
+  rule.options = rule.options.with(change.rule.options);
   if (change.rule.siblings && rule.ap_epoch()) rule.siblings = change.rule.siblings;
   if (into_ap) {
     rule.merge = change.rule.merge;
@@ -455,11 +469,9 @@ std::optional<Refusal> Keyspaces::apply(const KeyspaceRequest& change) {
   if (change.action == Action::kConfigure) {
     last_ = next(last_);  // a last epoch of 1 means that the log holds no rules
     KeyspaceRule rule = *rules_.find(change.rule.prefix);
-    if (change.rule.scripts) {
-      rule.scripts = change.rule.scripts;
-    } else {
-      rule.consistency = change.rule.consistency;
-    }
+    if (change.rule.sets_levels()) rule.consistency = change.rule.consistency;
+    if (change.rule.scripts) rule.scripts = change.rule.scripts;
+    rule.options = rule.options.with(change.rule.options);
     rules_.set(std::move(rule));
   } else if (change.action > Action::kOrphans) {
     const KeyspaceRule rule = *rules_.find(change.rule.prefix);
@@ -617,7 +629,8 @@ KeyspaceRule Keyspaces::arrived(const KeyspaceRule& rule, std::uint64_t rows) {
                     .within = rule.within,
                     .clock_ahead = rule.clock_ahead,
                     .consistency = rule.consistency,
-                    .scripts = rule.scripts};
+                    .scripts = rule.scripts,
+                    .options = rule.options};
   back.proof = {rule.epoch, mvcc_.revision(), rows, rule.copies};
   if (!rule.passes_through()) return back;
   back.merge = rule.merge;
@@ -650,7 +663,8 @@ KeyspaceRule Keyspaces::left(const KeyspaceRule& rule) {
                     .founders = rule.founders,
                     .clock_ahead = rule.clock_ahead,
                     .consistency = rule.consistency,
-                    .scripts = rule.scripts};
+                    .scripts = rule.scripts,
+                    .options = rule.options};
   away.proof.from = rule.epoch;
   away.proof.revision = mvcc_.revision();
   look_what_stays(away);

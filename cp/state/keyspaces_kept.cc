@@ -14,10 +14,11 @@
 //   "cp/certificate/", b prefix, be64 epoch
 //                                     The epoch's final rule, in format 2
 //
-//   table = u8 format (1 to 3), v last epoch,
+//   table = u8 format (1 to 4), v last epoch,
 //           imports in progress: list(v attempt, actor, v batches, v rows),
 //           switches with excluded members: list(v epoch, v cutover revision, v orphan reports,
-//           v orphan rows, v next orphan number), list(rule, [format 3: levels])
+//           v orphan rows, v next orphan number),
+//           list(rule, [from format 3: levels], [format 4: options])
 #include <algorithm>
 #include <utility>
 
@@ -37,6 +38,7 @@ namespace {
 constexpr std::uint8_t kKeyspacesFormat = 1, kWholeFormat = 2;
 // Adds the rule of the default keyspace, and the consistency levels. It needs cluster version 3.
 constexpr std::uint8_t kLevelsFormat = 3;
+constexpr std::uint8_t kOptionsFormat = 4;  // it needs cluster version 5
 constexpr ByteView kKeyspacesKey = "cp/keyspaces", kProgressKey = "cp/keyspace-progress";
 
 constexpr auto kAsCarried = [](auto io, auto& carried) {
@@ -68,13 +70,14 @@ void Keyspaces::load() {
   if (!row) return;
   Reader in(*row);
   const std::uint8_t format = in.u8();
-  CAPSTAN_ASSERT(format >= kKeyspacesFormat && format <= kLevelsFormat);
+  CAPSTAN_ASSERT(format >= kKeyspacesFormat && format <= kOptionsFormat);
   last_ = {in.varint()};
   decode_progress(in);
   for (std::uint64_t left = in.varint(); left > 0 && in.ok(); --left) {
     KeyspaceRule rule;
     rule_fields(Fields(in), rule, format >= kWholeFormat);
-    if (format == kLevelsFormat) level_fields(Fields(in), rule.consistency);
+    if (format >= kLevelsFormat) level_fields(Fields(in), rule.consistency);
+    if (format == kOptionsFormat) option_fields(Fields(in), rule.options);
     rules_.set(std::move(rule));
   }
   CAPSTAN_ASSERT(in.done());
@@ -109,17 +112,23 @@ void Keyspaces::store() {
   const bool extended = rules_.needs_version_3();
   const bool whole = extended || std::ranges::any_of(rules_.all(), needs_whole);
   std::string row;
-  put_u8(row, extended ? kLevelsFormat : whole ? kWholeFormat : kKeyspacesFormat);
+  const bool has_options = rules_.has_options();
+  put_u8(row, has_options ? kOptionsFormat
+              : extended  ? kLevelsFormat
+              : whole     ? kWholeFormat
+                          : kKeyspacesFormat);
   put_varint(row, last_.value);
   row += encode_progress();
   put_varint(row, rules_.all().size() - (extended ? 0 : 1));
   for (const KeyspaceRule& rule : rules_.all()) {
     if (extended || !rule.prefix.empty()) rule_fields(Fields(row), rule, whole);
     if (extended) level_fields(Fields(row), rule.consistency);
+    if (has_options) option_fields(Fields(row), rule.options);
   }
   digest_ = xxh3(row, 0);
   ++version_;
   mvcc_.moments().load();  // whose they are may have changed
+  mvcc_.usage().follow(rules_, false);
   table_.put(Space::kMeta, std::string(kKeyspacesKey), std::move(row));
   if (table_.get(Space::kMeta, kProgressKey)) table_.erase(Space::kMeta, kProgressKey);
 }

@@ -13,9 +13,11 @@
 #include "cp/raft/mutants.h"
 #include "cp/state/element_conversion.h"
 #include "cp/state/key_counts.h"
+#include "cp/state/keyspace_usage.h"
 #include "cp/state/lease.h"
 #include "cp/state/live_rows.h"
 #include "cp/state/pages/collections.h"
+#include "datatypes/data_size.h"
 #include "datatypes/databases.h"
 #include "datatypes/element.h"
 
@@ -57,6 +59,7 @@ Mvcc::Mvcc(Table& table)
       live_(std::make_unique<LiveRows>(table)),
       collections_(std::make_unique<Collections>(table, *live_)),
       counts_(std::make_unique<KeyCounts>(table)),
+      usage_(std::make_unique<KeyspaceUsage>(*live_)),
       moments_(table) {}
 
 Mvcc::~Mvcc() = default;
@@ -122,6 +125,8 @@ Revision Mvcc::end() {
     facts_.digest = *last_digest(revision());  // that of the last change that stayed
   }
   facts_.revision = revision();
+  redis_history_.commit(facts_.revision);
+  usage_->commit();
   changes_ = subs_ = 0;
   before_.reset();
   return facts_.revision;
@@ -130,6 +135,7 @@ Revision Mvcc::end() {
 void Mvcc::begin_undoable(bool rewrites) {
   begin(rewrites);
   keys_before_ = facts_.keys;
+  removals_before_ = removals_;
   events_before_ = events_.size();
   table_.set_savepoint();
 }
@@ -146,6 +152,9 @@ void Mvcc::roll_back() {
   if (before_) clear_in_slices(*before_);
   facts_.digest = digest_before_;
   facts_.keys = keys_before_;
+  removals_ = removals_before_;
+  redis_history_.roll_back();
+  usage_->roll_back();
   changes_ = subs_ = 0;
   before_.reset();
   events_.truncate(events_before_);
@@ -153,14 +162,36 @@ void Mvcc::roll_back() {
 }
 
 std::string Mvcc::append(ByteView key, const Tip& tip, std::optional<VersionHead> head,
-                         ByteView value) {
+                         ByteView value, Writers writers) {
   const Place at{facts_.revision.value + 1, subs_++};
   ++changes_;
   if (!changed_.empty()) note(key);
-  Step step = step_from(tip, at);
-  table_.put(Space::kHistory, history_key(at),
-             encode_change({step.prev, step.skip, key, head, value}, facts_.digest));
+  Step step = step_from(tip, at, writers);
+  ChangeView change{step.prev, step.skip, key, head, value};
+  if (writers == Writers::kRedis) {
+    const bool has_kept_changes = tip.depth > 1 && tip.writers != Writers::kRedis &&
+                                  !Mutants::on(Mutant::kOlderHistoryLeaks);
+    change.frees = has_kept_changes ? Frees::kAllEarlier : Frees::kPrevious;
+  }
+  table_.put(Space::kHistory, history_key(at), encode_change(change, facts_.digest));
   return std::move(step.tip);
+}
+
+Writers Mvcc::writers_after(ByteView key, const Tip& tip, std::size_t value_bytes,
+                            bool from_redis) {
+  constexpr std::size_t kChangeBytes = 96;  // of a history row, with the overhead of the backend
+  if (!uses_pages_) return Writers::kUnknown;
+  const bool has_etcd_writes = tip.writers == Writers::kEtcd || tip.writers == Writers::kBoth;
+  if (has_etcd_writes && !Mutants::on(Mutant::kEtcdHistoryFreed)) return tip.writers;
+  if (!from_redis) return tip.writers == Writers::kRedis ? Writers::kBoth : Writers::kEtcd;
+  if (tip.at) redis_history_.add(key, kChangeBytes + key.size() + value_bytes);
+  return Writers::kRedis;
+}
+
+bool Mvcc::is_forgotten(const Tip& deleted) const {
+  return deleted.at.revision <= facts_.compacted.value ||
+         (deleted.writers == Writers::kRedis &&
+          deleted.at.revision <= redis_history_.released().value);
 }
 
 void Mvcc::note(ByteView key) {
@@ -201,6 +232,13 @@ void Mvcc::take_back(ByteView key) {
     return row ? parse_now(*row).head.lease : 0;
   };
   hang(key, lease_of(now), lease_of(was.now));
+  if (usage_->is_wanted()) {
+    const auto size_of = [&](const std::optional<std::string>& bytes) {
+      const NowRow row = bytes ? parse_now(*bytes) : NowRow();
+      return usage_->size_of(key, bytes ? &row : nullptr);
+    };
+    usage_->changed(key, size_of(now), size_of(was.now));
+  }
   if (was.now.has_value() != now.has_value()) count(key, was.now ? 1 : -1);
   const auto restore = [&](Space space, const std::optional<std::string>& row) {
     if (row) {
@@ -236,8 +274,12 @@ PutResult Mvcc::put(const PutView& put) {
   ByteView value = put.value;
   std::string kept;
   std::optional<std::string> gone;
+  std::size_t old_bytes = 0;
+  std::uint64_t old_size = 0;
   if (now) {
     const NowRow was = parse_now(*now);
+    old_bytes = was.value_size.value_or(0);
+    if (usage_->is_wanted()) old_size = usage_->size_of(put.key, &was);
     tip = was.tip;
     head.create = was.head.create;
     head.version = was.head.version + 1;
@@ -254,7 +296,7 @@ PutResult Mvcc::put(const PutView& put) {
       tip = parse_gone(*gone);
       // What a compaction may remove is no link of anything new, whether it is gone here already or
       // not: members must go on alike.
-      if (tip.at.revision <= facts_.compacted.value) {
+      if (is_forgotten(tip)) {
         keep_cut_link(put.key, *gone);
         tip = {};
       }
@@ -265,7 +307,11 @@ PutResult Mvcc::put(const PutView& put) {
   if (upgraded_at_) put_value_size(row, value.size());
   put_head(row, head);
   const Place change{revision, subs_};
-  row += append(put.key, tip, head, value);
+  const Writers writers = writers_after(put.key, tip, old_bytes, put.from_redis);
+  if (usage_->is_wanted() && !is_element(put.key)) {
+    usage_->changed(put.key, old_size, row_size(put.key, value.size()), writers != Writers::kRedis);
+  }
+  row += append(put.key, tip, head, value, writers);
   if (before_) before_->emplace(put.key, Before{change, std::move(now), std::move(gone)});
   table_.put(Space::kNow, put.key, row);
   hang(put.key, lease_before, head.lease);
@@ -328,17 +374,22 @@ bool Mvcc::may_have_existed(const std::string& name, Revision revision) const {
   return range({.range = {name, ""}, .revision = then, .count_only = true}).count > 0;
 }
 
-void Mvcc::erase_row(ByteView key, const NowRow& was) {
+void Mvcc::erase_row(ByteView key, const NowRow& was, bool from_redis) {
   CAPSTAN_ASSERT(was.has_history);
   if (before_) {
     if (before_->contains(key)) {
       take_back(key);
-      if (const auto row = table_.get(Space::kNow, key)) erase_row(key, parse_now(*row));
+      const auto row = table_.get(Space::kNow, key);
+      if (row) erase_row(key, parse_now(*row), from_redis);
       return;
     }
     remember(key);
   }
-  table_.put(Space::kGone, key, append(key, was.tip, std::nullopt, {}));
+  constexpr std::size_t kDeleteBytes = 128;  // its own row and its tombstone
+  const Writers writers = writers_after(
+      key, was.tip, was.value_size.value_or(0) + kDeleteBytes + 2 * key.size(), from_redis);
+  if (usage_->is_wanted() && !is_element(key)) usage_->changed(key, usage_->size_of(key, &was), 0);
+  table_.put(Space::kGone, key, append(key, was.tip, std::nullopt, {}, writers));
   table_.erase(Space::kNow, key);
   hang(key, was.head.lease, 0);
   count(key, -1);
@@ -367,13 +418,17 @@ void Mvcc::import_change(Place at, ByteView key, std::optional<VersionHead> head
   facts_.revision = {at.revision};
 }
 
-void Mvcc::mark_deleted(ByteView name) {
+void Mvcc::mark_deleted(ByteView name, std::optional<ByteView> freed_key) {
   CAPSTAN_ASSERT(is_element(name));
   if (before_) {
     if (before_->contains(name)) return;
     remember(name);
   }
-  table_.put(Space::kGone, name, append(name, {}, std::nullopt, {}));
+  constexpr std::size_t kMarkBytes = 128;
+  const bool is_freed = freed_key && uses_pages_;
+  if (is_freed) redis_history_.add(*freed_key, kMarkBytes + 2 * name.size());
+  table_.put(Space::kGone, name,
+             append(name, {}, std::nullopt, {}, is_freed ? Writers::kRedis : Writers::kUnknown));
 }
 
 Revision Mvcc::last_change(ByteView name) const {
@@ -381,12 +436,12 @@ Revision Mvcc::last_change(ByteView name) const {
   if (const auto now = live_->find(name)) {
     revision = parse_now(*now).tip.at.revision;
   } else if (const auto gone = table_.get(Space::kGone, name)) {
-    revision = parse_gone(*gone).at.revision;
+    if (const Tip tip = parse_gone(*gone); !is_forgotten(tip)) revision = tip.at.revision;
   }
   return std::max(Revision{revision}, facts_.compacted);
 }
 
-DeleteRangeResult Mvcc::erase(const DeleteRangeRequest& request) {
+DeleteRangeResult Mvcc::erase(const DeleteRangeRequest& request, bool from_redis) {
   const KeyBounds bounds(request.range);
   VectorBuilder<std::pair<std::string, std::string>> rows;
   if (bounds.single) {
@@ -405,7 +460,7 @@ DeleteRangeResult Mvcc::erase(const DeleteRangeRequest& request) {
   for (const auto& [key, bytes] : rows.take()) {
     const NowRow was = parse_now(bytes);
     if (request.prev_kv) result.prevs.push_back(read({key, was.head, was.tip.at, std::nullopt}));
-    erase_row(key, was);
+    erase_row(key, was, from_redis);
   }
   return result;
 }
@@ -448,6 +503,20 @@ std::optional<Refusal> Mvcc::check_revision(std::int64_t revision) const {
   return std::nullopt;
 }
 
+std::optional<Refusal> Mvcc::check_revision(const RangeRequest& request) const {
+  if (request.revision <= 0) return std::nullopt;
+  if (auto refusal = check_revision(request.revision)) return refusal;
+  const auto wanted = static_cast<std::uint64_t>(request.revision);
+  const Revision begins =
+      redis_history_begins(KeyBounds(request.range), wanted, redis_history_.released());
+  if (wanted >= begins.value) return std::nullopt;
+  return Refusal{Reason::kCompacted,
+                 "revision " + std::to_string(wanted) +
+                     " has been compacted; Redis clients have written these keys, so their history "
+                     "begins at " +
+                     std::to_string(begins.value) + " (--redis-history-retention)"};
+}
+
 std::string Mvcc::change_bytes(Place place) const {
   std::optional<std::string> bytes = table_.get(Space::kHistory, history_key(place));
   CAPSTAN_ASSERT(bytes.has_value());  // tips and links name what was appended
@@ -456,7 +525,7 @@ std::string Mvcc::change_bytes(Place place) const {
 
 std::optional<std::string> Mvcc::change_bytes_if_kept(Place place) const {
   std::optional<std::string> bytes = table_.get(Space::kHistory, history_key(place));
-  CAPSTAN_ASSERT(bytes || place.revision < sweep_.target.value);
+  CAPSTAN_ASSERT(bytes || place.revision < std::max(sweep_.target, redis_sweep_.target).value);
   return bytes;
 }
 
@@ -496,6 +565,7 @@ KeyValue Mvcc::key_value_of(Place place, const ChangeView& change) {
 
 std::optional<KeyValue> Mvcc::before(Place place, const ChangeView& change) const {
   if (!change.prev || place.revision <= sweep_.target.value) return std::nullopt;
+  if (change.frees != Frees::kNothing && place.revision <= redis_sweep_.target.value) return {};
   const std::optional<std::string> bytes = change_bytes_if_kept(change.prev);
   if (!bytes) return std::nullopt;  // a delete
   const ChangeView older = decode_change(*bytes);
@@ -509,7 +579,7 @@ std::optional<std::uint64_t> Mvcc::digest_at(Revision revision) const {
     return revision == facts_.revision ? facts_.digest : last_digest(revision);
   }
   std::optional<std::uint64_t> digest = base_digest_;
-  const Revision base = std::max(upgraded_at_, facts_.compacted);
+  const Revision base = std::max({upgraded_at_, facts_.compacted, redis_history_.released()});
   table_.scan_back(Space::kHistory, history_key({base.value + 1, 0}),
                    history_key({revision.value + 1, 0}), [&](ByteView, ByteView bytes) {
                      digest = decode_change(bytes).digest;

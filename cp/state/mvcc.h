@@ -52,6 +52,7 @@
 #include "cp/state/command.h"
 #include "cp/state/expiry_clock.h"
 #include "cp/state/history.h"
+#include "cp/state/redis_history.h"
 #include "cp/state/sweep_batch.h"
 #include "datatypes/expiry.h"
 #include "datatypes/request_budget.h"
@@ -61,6 +62,7 @@ namespace capstan::cp {
 
 class Collections;  // cp/state/pages/collections.h
 class KeyCounts;    // cp/state/key_counts.h
+class KeyspaceUsage;  // cp/state/keyspace_usage.h
 class LiveRows;     // cp/state/live_rows.h
 struct NowRow;      // cp/state/now_row.h
 
@@ -82,9 +84,11 @@ class Mvcc {
     // The batch that begins at `next`, and the number of its erased rows. Neither is stored.
     std::shared_ptr<const SweepBatch> batch = {};
     std::size_t erased = 0;
+    bool is_of_redis = false;  // it erases only what cp/state/redis_history.h has released
     bool under_way() const { return target != swept; }
   };
   static constexpr ByteView kSweepKey = "cp/sweep";  // where the base keeps it, in Space::kMeta
+  static constexpr ByteView kRedisSweepKey = "cp/redis-sweep";
   struct SweepBudget {
     std::size_t changes = SweepBatch::kChanges;  // read for one batch
     std::size_t bytes = SweepBatch::kBytes;      // likewise
@@ -119,7 +123,19 @@ class Mvcc {
   const Table& table() const { return table_; }
   Table& table() { return table_; }
   const Facts& facts() const { return facts_; }
+  // At most one of the two is under way.
   const Sweep& sweep_state() const { return sweep_; }
+  const Sweep& redis_sweep_state() const { return redis_sweep_; }
+  RedisHistory& redis_history() { return redis_history_; }
+  const RedisHistory& redis_history() const { return redis_history_; }
+  KeyspaceUsage& usage() { return *usage_; }
+  const KeyspaceUsage& usage() const { return *usage_; }
+  // Since this member has started.
+  struct Removals {
+    std::uint64_t expired = 0, evicted = 0;
+  };
+  Removals& removals() { return removals_; }
+  const Removals& removals() const { return removals_; }
   void set_facts(const Facts& facts) { facts_ = facts; }
   // The names of all rows that change from here on, for as long as somebody holds them. `lost`: a
   // snapshot has taken the place of everything.
@@ -144,7 +160,7 @@ class Mvcc {
   // that every key has one a revision, as etcd's clients expect.
   void begin(bool rewrites = false);
   PutResult put(const PutView& put);
-  DeleteRangeResult erase(const DeleteRangeRequest& request);
+  DeleteRangeResult erase(const DeleteRangeRequest& request, bool from_redis = false);
   // Erases the element if there is no `value`. Returns nullopt if it did not exist. Otherwise
   // returns its old value if `reads_old`, or an empty string.
   std::optional<std::string> set_element(ByteView name, std::optional<ByteView> value,
@@ -153,7 +169,8 @@ class Mvcc {
   // revision of its collection.
   bool set_paged_element(ByteView name, std::optional<ByteView> value, Revision watched);
   // Records a delete of a name that never has a value, for last_change().
-  void mark_deleted(ByteView name);
+  // `freed_key`: the mark belongs to the Redis history of that key.
+  void mark_deleted(ByteView name, std::optional<ByteView> freed_key = {});
   // The keys that hang on a lease, in their order.
   void erase_keys_of(std::int64_t lease);
   // The revision after it: one more if anything changed.
@@ -174,12 +191,17 @@ class Mvcc {
   std::optional<Refusal> compact(std::int64_t revision);
   // Begins a pass up to there; none may be under way. The base must hold the compaction itself, or
   // a restart would read, from before it, what is not there any more.
-  void begin_sweep(Revision target);
+  void begin_sweep(Revision target, bool is_of_redis = false);
+  // Does nothing if the revision is released already, or if a revision is pinned.
+  void release_redis_history(Revision revision, std::uint64_t bytes);
+  // The first revision from which the keys are whole after a sweep of Redis history up to `target`.
+  // The result is exact only if it is above `wanted`.
+  Revision redis_history_begins(const KeyBounds& keys, std::uint64_t wanted, Revision target) const;
   // A slice of the pass `from` is in the middle of. Of the base alone: for Disk::amend.
   static Result<SweepSlice> sweep_slice(const BaseView& base, const Sweep& from,
                                         SweepBudget budget);
   // The base has taken a slice.
-  void swept(const Sweep& after) { sweep_ = after; }
+  void swept(const Sweep& after) { (after.is_of_redis ? redis_sweep_ : sweep_) = after; }
   // Takes the sweep from the table, as at start.
   void load_sweep();
 
@@ -188,6 +210,7 @@ class Mvcc {
   void expect(std::span<ByteView> keys) const;
   // Is this revision one we can read at? 0 or less: now.
   std::optional<Refusal> check_revision(std::int64_t revision) const;
+  std::optional<Refusal> check_revision(const RangeRequest& request) const;
   // After check_revision(). Filters, then sort, then limit, as etcd.
   RangeResult range(const RangeRequest& request) const;
   // Stops when the budget is exceeded. The result stays charged, even if `keeps` is false and the
@@ -283,11 +306,16 @@ class Mvcc {
   // The value of the change of `key` at a place.
   std::string value_at(ByteView key, Place place) const;
   KeyValue read(const Version& version) const;
-  void erase_row(ByteView key, const NowRow& was);
+  void erase_row(ByteView key, const NowRow& was, bool from_redis = false);
   // Takes a live key from one lease to another; 0: none.
   void hang(ByteView key, std::int64_t from, std::int64_t to);
   // Appends a change of `key` to history and returns its new tip, encoded.
-  std::string append(ByteView key, const Tip& tip, std::optional<VersionHead> head, ByteView value);
+  std::string append(ByteView key, const Tip& tip, std::optional<VersionHead> head, ByteView value,
+                     Writers writers);
+  // The writers of a key after a change. It records the history that the change frees.
+  Writers writers_after(ByteView key, const Tip& tip, std::size_t value_bytes, bool from_redis);
+  // Whether a sweep may have erased the delete with this tip.
+  bool is_forgotten(const Tip& deleted) const;
 
   void save_layout();
   void note_element(ByteView name, std::optional<ByteView> value, Revision created);
@@ -307,9 +335,12 @@ class Mvcc {
   std::unique_ptr<LiveRows> live_;
   std::unique_ptr<Collections> collections_;
   std::unique_ptr<KeyCounts> counts_;
+  std::unique_ptr<KeyspaceUsage> usage_;
+  RedisHistory redis_history_;
+  Removals removals_, removals_before_;
   Revision upgraded_at_;
   bool uses_pages_ = false;
-  // digest_at() of the upgrade or the compaction, whichever is later. Its row may be swept.
+  // digest_at() of the upgrade, the compaction or the release, whichever is the latest.
   std::uint64_t base_digest_ = 0;
   std::function<Revision()> pinned_;
   Moments moments_;
@@ -317,7 +348,7 @@ class Mvcc {
   KeyEvents events_;
   std::vector<std::shared_ptr<Changed>> changed_;
   Facts facts_;
-  Sweep sweep_;
+  Sweep sweep_, redis_sweep_;
   // Of this node alone: of keys that were put again after a delete that is compacted, the tips they
   // had, oldest first.
   bool keeps_cut_links_ = false, cut_links_lost_ = false;

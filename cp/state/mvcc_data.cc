@@ -5,10 +5,13 @@
 
 #include "core/util/check.h"
 #include "core/util/coding.h"
+#include "cp/state/keyspace_usage.h"
 #include "cp/state/live_rows.h"
 #include "cp/state/pages/collections.h"
 #include "cp/state/recent_removals.h"
 #include "datatypes/data_elements.h"
+#include "datatypes/data_size.h"
+#include "datatypes/key_removal.h"
 
 namespace capstan::cp {
 namespace {
@@ -27,11 +30,13 @@ Revision watched_revision(const Collections& all, ByteView row, Revision current
 }  // namespace
 
 // The charges of a command depend on the index, so all members start to use it at one log entry.
-MvccData::MvccData(Mvcc& mvcc, const Leases& leases, bool has_limits, bool version_4)
+MvccData::MvccData(Mvcc& mvcc, const Leases& leases, bool has_limits, bool version_4,
+                   bool version_5)
     : mvcc_(mvcc),
       lease_time_(leases.facts().time),
       legacy_(!has_limits && !mvcc.clock().absolute()),
-      version_4_(version_4) {
+      version_4_(version_4),
+      version_5_(version_5) {
   if (mvcc.uses_pages()) collection_index = &mvcc.collections();
 }
 
@@ -46,7 +51,9 @@ Revision MvccData::last_change(const std::string& key) const {
   }
   // A key that exists was created after its last removal.
   if (has(key) || data::has_collection(*this, key)) return last;
-  return std::max(last, last_removal(table(), key));
+  const RedisHistory& history = mvcc_.redis_history();
+  return std::max({last, last_removal(table(), key),
+                   history.begins(KeyBounds(KeyRange{key, {}}), history.released())});
 }
 
 std::optional<std::string> MvccData::get(const std::string& name) const {
@@ -85,6 +92,12 @@ void MvccData::keep(const std::string& name) {
   if (!has(name)) put(name, "");
 }
 
+void MvccData::evict(const std::string& key) {
+  const std::size_t events = mvcc_.events().size();
+  if (data::remove_key(*this, key, data::RemovalCause::kExpiry)) ++mvcc_.removals().evicted;
+  mvcc_.events().report_as_evicted(events);
+}
+
 void MvccData::retired(const std::string& key, bool expired) {
   mvcc_.events().changed(table(), key, true, expired ? How::kEnded : How::kDropped);
 }
@@ -117,16 +130,18 @@ void MvccData::write(const std::string& name, std::string value, How how) {
     return;
   }
   mvcc_.events().changed(table(), name, mvcc_.events().wanted() && has(name), how);
-  mvcc_.put({name, value});
+  mvcc_.put({.key = name, .value = value, .from_redis = true});
 }
 
 void MvccData::remove(const std::string& name, How how) {
   const bool is_watched = !legacy_ && how != How::kReclaimed;
   if (!is_element(name)) {
     mvcc_.events().changed(table(), name, mvcc_.events().wanted() && has(name), how);
-    if (mvcc_.erase({.range = {name, ""}}).deleted == 0 || !is_watched) return;
+    if (mvcc_.erase({.range = {name, ""}}, true).deleted == 0 || !is_watched) return;
     // A string that this command also created leaves no tombstone.
-    if (mvcc_.last_change(name) <= mvcc_.facts().revision) mvcc_.mark_deleted(deletion_mark(name));
+    if (mvcc_.last_change(name) <= mvcc_.facts().revision) {
+      mvcc_.mark_deleted(deletion_mark(name), name);
+    }
     return;
   }
   if (!set_element(name, std::nullopt, how) || !is_watched) return;
@@ -164,6 +179,12 @@ bool MvccData::set_element(const std::string& name, const std::optional<std::str
                            How how) {
   Collections& all = mvcc_.collections();
   const Revision watched = watched_revision(all, name, next(mvcc_.facts().revision));
+  if (KeyspaceUsage& usage = mvcc_.usage(); usage.is_wanted() && !is_expiry(name)) {
+    const std::optional<std::string> bytes = mvcc_.live().find(name);
+    const NowRow row = bytes ? parse_now(*bytes) : NowRow();
+    usage.changed(name, usage.size_of(name, bytes ? &row : nullptr),
+                  value ? row_size(name, value->size()) : 0);
+  }
   bool existed = false;
   if (mvcc_.live().pages().holds(name)) {
     existed = mvcc_.set_paged_element(name, value, watched);

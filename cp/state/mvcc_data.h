@@ -17,7 +17,8 @@ namespace capstan::cp {
 class MvccData final : public EngineStore {
  public:
   // `has_limits`: the command has a budget, which a node adds only at cluster version 2.
-  MvccData(Mvcc& mvcc, const Leases& leases, bool has_limits = false, bool version_4 = false);
+  MvccData(Mvcc& mvcc, const Leases& leases, bool has_limits = false, bool version_4 = false,
+           bool version_5 = false);
 
   // The last revision that changed the key's string, collections, expiry time or existence.
   Revision last_change(const std::string& key) const;
@@ -41,11 +42,14 @@ class MvccData final : public EngineStore {
   void drop(const std::string& name) override { remove(name, How::kDropped); }
   void end(const std::string& name) override { remove(name, How::kEnded); }
   void reclaim(const std::string& name) override { remove(name, How::kReclaimed); }
+  void evict(const std::string& key) override;
   void retired(const std::string& key, bool expired) override;
+  void count_expiry() override { ++mvcc_.removals().expired; }
 
   bool decides() const override { return true; }
   bool legacy_rules() const override { return legacy_; }
   bool version_4() const override { return version_4_; }
+  bool version_5() const override { return version_5_; }
   bool has_streams() const override { return table().total(kStreamIndex[0]).has_value(); }
   bool chunks_by_size() const override { return false; }
   std::string unique_name() const override;
@@ -77,7 +81,7 @@ class MvccData final : public EngineStore {
   Mvcc& mvcc_;
   const Micros lease_time_;
   const bool legacy_;
-  const bool version_4_;
+  const bool version_4_, version_5_;
 };
 
 }  // namespace capstan::cp

@@ -34,6 +34,8 @@
 //   "cp/outcomes"                     u64 digest of the two preceding row types
 //   "cp/sweep"                        Compaction progress: v completed revision, v target revision,
 //                                     position
+//   "cp/redis-sweep"                  The same for the history of Redis writes, which
+//                                     redis_history.cc describes
 //
 // `cp/state` commits atomically with its data. Its format 2 has list(u64 voter) instead of the
 // configuration, and format 1 ends after that list.
@@ -49,6 +51,7 @@
 #include "core/util/hash.h"
 #include "cp/raft/mutants.h"
 #include "cp/state/access.h"
+#include "cp/state/keyspace_usage.h"
 #include "cp/state/mvcc_data.h"
 #include "cp/state/pages/collections.h"
 #include "cp/state/txn.h"
@@ -178,6 +181,7 @@ StateMachine::Position StateMachine::load() {
   Row row = bytes ? parse_row(*bytes) : Row{};
   mvcc_.set_facts(row.facts);
   mvcc_.load_layout();
+  mvcc_.redis_history().load(table_);
   mvcc_.lose_changes();
   mvcc_.moments().load();
   mvcc_.clock().load(table_);
@@ -185,6 +189,7 @@ StateMachine::Position StateMachine::load() {
   alarms_.load();
   auth_.load();
   keyspaces_.load();
+  mvcc_.usage().follow(keyspaces_.rules(), true);
   outcomes_.load();
   scripts_.load();
   requests_first_ = row.requests_first;
@@ -200,12 +205,14 @@ std::uint64_t StateMachine::fingerprint() const {
       alarms_.digest(),     auth_.digest(),        outcomes_.digest()};
   // Where there are no keyspaces it is what builds before them say.
   return xxh3({reinterpret_cast<const char*>(others.data()), sizeof others}, facts.digest) ^
-         keyspaces_.digest() ^ scripts_.end();
+         keyspaces_.digest() ^ scripts_.end() ^ mvcc_.redis_history().released().value << 32;
 }
 
 void StateMachine::move_rows_to_pages(std::size_t rows_max) {
   mvcc_.collections().move_rows_to_pages(rows_max);
 }
+
+bool StateMachine::count_usage(std::size_t rows_max) { return mvcc_.usage().count_some(rows_max); }
 
 void StateMachine::apply(const Config& config) {
   removed_ = config.removed;
@@ -223,6 +230,7 @@ StateMachine::Position StateMachine::parse(ByteView row) { return parse_row(row)
 void StateMachine::save(const Position& position) {
   outcomes_.save();
   mvcc_.clock().save(table_);
+  mvcc_.redis_history().save(table_);
   table_.put(Space::kMeta, kStateKey,
              row_of({position, mvcc_.facts(), leases_.facts(), requests_first_, requests_next_}));
 }
@@ -310,9 +318,11 @@ ScriptEnvironment StateMachine::script_environment(ScriptAccess denied) const {
   return {interpret_, rules, std::move(denied)};
 }
 
-void StateMachine::run_undoable(const Command& command, CommandBudget& budget, Applied& out) {
+void StateMachine::run_undoable(const Command& command, CommandBudget& budget, bool no_growth,
+                                Applied& out) {
   const auto* txn = std::get_if<TxnRequest>(&command.body);
   mvcc_.begin_undoable(txn != nullptr && txn->in_order);
+  if (no_growth) mvcc_.usage().measure_growth();
   if (txn == nullptr) {
     out.body = erase_keys(mvcc_, leases_, std::get<DeleteRangeRequest>(command.body), budget);
   } else {
@@ -326,6 +336,9 @@ void StateMachine::run_undoable(const Command& command, CommandBudget& budget, A
       const TxnResult& results = out.body.emplace<TxnResult>(run.run());
       if (has_several_commands(*txn)) budget.effects().check_results(results);
     }
+  }
+  if (no_growth && mvcc_.usage().growth() > 0 && !Mutants::on(Mutant::kFullStoreGrows)) {
+    budget.effects().abort(Reason::kNoSpace, "the store is full");
   }
   if (budget.effects().exceeded()) {
     out.refusal = budget.effects().refusal();
@@ -343,7 +356,7 @@ std::optional<Refusal> StateMachine::try_within(ByteView bytes, const RequestLim
   if (!command->request_id.empty() && recall(*command)) return std::nullopt;
   CommandBudget budget(limits, false);
   Applied trial;
-  run_undoable(*command, budget, trial);
+  run_undoable(*command, budget, limits.no_growth, trial);
   mvcc_.roll_back();
   return budget.effects().exceeded() ? trial.refusal : std::nullopt;
 }
@@ -362,10 +375,19 @@ void StateMachine::apply_body(const Command& command, Term term, const Answerer*
     return;
   }
   if ((out.refusal = alarms_.refusal(command))) return;
+  bool no_growth = command.limits && command.limits->no_growth;
+  if (alarms_.denies_space(keyspaces_.rules(), command.body)) {
+    const auto* txn = std::get_if<TxnRequest>(&command.body);
+    no_growth = txn != nullptr && txn->in_order && command.limits && command.limits->version_5;
+    if (!no_growth) {
+      out.refusal = Refusal{Reason::kNoSpace, "the NOSPACE alarm is active"};
+      return;
+    }
+  }
   const auto budgeted = [&] {
     CommandBudget budget(command.limits, answers,
                          answerer != nullptr ? answerer->limits : RequestLimits());
-    run_undoable(command, budget, out);
+    run_undoable(command, budget, no_growth, out);
     out.refusal ? mvcc_.roll_back() : mvcc_.commit();
   };
   // No default case: a command type without a handler does not compile.
@@ -380,6 +402,11 @@ void StateMachine::apply_body(const Command& command, Term term, const Answerer*
       [&](const DeleteRangeRequest&) { budgeted(); },
       [&](const TxnRequest&) { budgeted(); },
       [&](const CompactRequest& compact) {
+        if (compact.redis_bytes) {
+          out.body = CompactResult{};
+          return mvcc_.release_redis_history({static_cast<std::uint64_t>(compact.revision)},
+                                             *compact.redis_bytes);
+        }
         if (!Mutants::on(Mutant::kOrphanTtlReturns)) keyspaces_.orphan_expiry().before_compaction();
         if (!(out.refusal = mvcc_.compact(compact.revision))) out.body = CompactResult{};
       },
@@ -437,7 +464,7 @@ void StateMachine::end_lease(std::int64_t id) {
 
 std::optional<Refusal> StateMachine::read(const RangeRequest& request, RangeResult& out,
                                           const RequestLimits& limits) {
-  if (auto refusal = mvcc_.check_revision(request.revision)) return refusal;
+  if (auto refusal = mvcc_.check_revision(request)) return refusal;
   RequestBudget budget(limits);
   out = read_range(mvcc_, leases_, request, budget, true);
   if (budget.exceeded()) return budget.refusal();
@@ -458,7 +485,7 @@ std::optional<Refusal> StateMachine::read(const TxnRequest& request, TxnResult& 
 }
 
 MvccData StateMachine::data_for_read(const RequestLimits& limits) {
-  return {mvcc_, leases_, true, limits.version_4};
+  return {mvcc_, leases_, true, limits.version_4, limits.version_5};
 }
 
 std::optional<Refusal> StateMachine::read(const HashRequest& request, HashResult& out) const {
@@ -469,6 +496,11 @@ std::optional<Refusal> StateMachine::read(const HashRequest& request, HashResult
   if (request.revision > 0 && at == out.compacted) {
     return Refusal{Reason::kCompacted, "history begins at revision " + std::to_string(at.value) +
                                            "; only later revisions can be hashed"};
+  }
+  if (const Revision released = mvcc_.redis_history().released(); at < released) {
+    return Refusal{Reason::kCompacted, "the history of Redis writes begins at revision " +
+                                           std::to_string(released.value) +
+                                           "; no earlier revision can be hashed"};
   }
   const std::optional<std::uint64_t> digest = mvcc_.digest_at(at);
   if (!digest) {

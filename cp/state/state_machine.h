@@ -116,7 +116,9 @@ class StateMachine {
                               const RequestLimits& limits = {}, ScriptAccess denied = {});
 
   // What is compacted is removed by whoever drives this, a slice at a time (Mvcc::sweep_slice).
-  void begin_sweep(Revision target) { mvcc_.begin_sweep(target); }
+  void begin_sweep(Revision target, bool is_of_redis = false) {
+    mvcc_.begin_sweep(target, is_of_redis);
+  }
   void swept(const Mvcc::Sweep& after) { mvcc_.swept(after); }
 
   void set_local_time(std::optional<Micros> wall) { mvcc_.clock().set_local_time(wall); }
@@ -139,6 +141,8 @@ class StateMachine {
   void set_page_bytes(std::size_t bytes) { mvcc_.set_page_bytes(bytes); }
   // One step of the conversion (cp/state/pages/collections.h).
   void move_rows_to_pages(std::size_t rows_max);
+  // One step of cp/state/keyspace_usage.h. Returns false if no work is left.
+  bool count_usage(std::size_t rows_max);
   std::shared_ptr<Mvcc::Changed> note_changes() { return mvcc_.note_changes(); }
   KeyEvents& key_events() { return mvcc_.events(); }
   const Leases& leases() const { return leases_; }
@@ -153,7 +157,7 @@ class StateMachine {
                         const Answerer* answerer);
   void apply_body(const Command& command, Term term, const Answerer* answerer, Applied& out);
   // Runs a transaction or a delete. The caller commits or rolls back.
-  void run_undoable(const Command& command, CommandBudget& budget, Applied& out);
+  void run_undoable(const Command& command, CommandBudget& budget, bool no_growth, Applied& out);
   OutcomeResult decide(const Command& command, const OutcomeRequest& request);
   ScriptEnvironment script_environment(ScriptAccess denied) const;
   void end_lease(std::int64_t id);

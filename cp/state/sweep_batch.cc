@@ -24,12 +24,24 @@ Status erase_tombstone(const BaseView& base, Place place, std::vector<Change>& c
   return {};
 }
 
+// A compaction finds these rows only through the change at `place`, which is about to be erased.
+Status add_earlier_changes(const BaseView& base, Place place, std::vector<Place>& rows) {
+  while (place) {
+    const auto change = base.get(Space::kHistory, history_key(place));
+    if (!change) return std::unexpected(change.error());
+    place = *change ? decode_change(**change).prev : Place();
+    if (place) rows.push_back(place);
+  }
+  return {};
+}
+
 }  // namespace
 
 Result<SweepBatch> SweepBatch::collect(const BaseView& base, Bounds bounds) {
   CAPSTAN_ASSERT(bounds.changes > 0 && bounds.bytes > 0);
   SweepBatch batch;
   std::size_t changes = 0, bytes = 0;
+  std::vector<Place> chains;
   const auto visit = [&](ByteView key, ByteView row) {
     const Place place = read_history_key(key);
     if (place.revision > bounds.target.value) return false;
@@ -41,7 +53,11 @@ Result<SweepBatch> SweepBatch::collect(const BaseView& base, Bounds bounds) {
     bytes += row.size();
     const ChangeView change = decode_change(row);
     CAPSTAN_ASSERT(change.prev < place);
-    if (change.prev && place.revision > bounds.swept.value) batch.rows_.push_back(change.prev);
+    if (bounds.is_of_redis && change.frees == Frees::kNothing) return true;
+    if (change.prev && place.revision > bounds.swept.value) {
+      batch.rows_.push_back(change.prev);
+      if (bounds.is_of_redis && change.frees == Frees::kAllEarlier) chains.push_back(change.prev);
+    }
     const bool is_obsolete =
         place.revision < bounds.target.value || Mutants::on(Mutant::kCompactionDropsNewestDelete);
     if (!change.head && is_obsolete) {
@@ -52,6 +68,10 @@ Result<SweepBatch> SweepBatch::collect(const BaseView& base, Bounds bounds) {
   };
   const Status scanned = base.scan(Space::kHistory, history_key(bounds.from), visit);
   if (!scanned) return std::unexpected(scanned.error());
+  for (const Place newest : chains) {
+    const Status followed = add_earlier_changes(base, newest, batch.rows_);
+    if (!followed) return std::unexpected(followed.error());
+  }
   std::ranges::sort(batch.rows_);
   batch.rows_.erase(std::ranges::unique(batch.rows_).begin(), batch.rows_.end());
   if (Mutants::on(Mutant::kSweepDescends)) std::ranges::reverse(batch.rows_);

@@ -27,10 +27,11 @@ class SweepBatch {
 
   struct Bounds {
     Place from;
-    Revision swept;       // the rows that were replaced up to here are already erased
-    Revision target;      // the last revision to read; its deletes stay, for watches
-    std::size_t changes;  // to read; a delete counts for the three places that it takes
-    std::size_t bytes;    // to read, rounded up to a whole change
+    Revision swept;            // the rows that were replaced up to here are already erased
+    Revision target;           // the last revision to read; its deletes stay, for watches
+    std::size_t changes;       // to read; a delete counts for the three places that it takes
+    std::size_t bytes;         // to read, rounded up to a whole change
+    bool is_of_redis = false;  // it erases only what the changes free (cp/state/redis_history.h)
   };
 
   static Result<SweepBatch> collect(const BaseView& base, Bounds bounds);

@@ -65,6 +65,8 @@ bool holds(Mvcc& mvcc, const Leases& leases, const Compare& compare, RequestBudg
            TxnRun::Source source) {
   if (!budget.read(kLookupCost)) return false;
   if (compare.target == CompareTarget::kLastChange) {
+    // The comparison comes from AP mode (engine/watch_token.h).
+    if (budget.limits().version_5 && !compare.value.empty()) return false;
     const MvccData store(mvcc, leases);
     const std::string& key = compare.range.key;
     // An expired key changes with the next revision.
@@ -185,9 +187,9 @@ RangeResult read_range(Mvcc& mvcc, const Leases& leases, const RangeRequest& req
 
 PutResult put_key(Mvcc& mvcc, const Leases& leases, const PutView& put) {
   if (mvcc.moments().any() || collections(mvcc.table()) > 0) {
-    MvccData store(mvcc, leases);
+    MvccData store(mvcc, leases, false, false, put.from_redis);
     const std::string key(put.key);
-    data::stay(store, key);
+    data::drop_ttl_for_put(store, key);
     // A name that already holds a string and a collection keeps both.
     if (!store.legacy_rules() && !store.has(key)) {
       std::size_t no_inline_rows = 0;  // a put has no budget for them
@@ -277,7 +279,7 @@ std::optional<Refusal> TxnRun::check(const TxnRequest& txn, std::size_t& step) c
     if (const auto* nested = std::get_if<TxnRequest>(&op.op)) {
       problem = check(*nested, step);
     } else if (const auto* range = std::get_if<RangeRequest>(&op.op)) {
-      problem = mvcc_.check_revision(range->revision);
+      problem = mvcc_.check_revision(*range);
     } else if (const auto* put = std::get_if<PutRequest>(&op.op)) {
       problem = check_put(mvcc_, leases_, view_of(*put));
     }
@@ -326,6 +328,7 @@ PutResult TxnRun::run(const PutRequest& request) {
   const std::size_t value_bytes = kept ? kept->value.size() : put.value.size();
   if (!budget_.effects().write(put.key.size() + value_bytes)) return {};
   put.prev_kv = put.prev_kv && budget_.runs_reads();
+  put.from_redis |= txn_.in_order && budget_.effects().limits().version_5;
   PutResult result = put_key(mvcc_, leases_, put);
   if (result.prev) budget_.reply().hold(result_bytes(*result.prev));
   if (!budget_.keeps_results()) result.prev.reset();
@@ -355,7 +358,8 @@ DataResult TxnRun::run_script(const DataRequest& script, Micros unix_time) {
 }
 
 DataResult TxnRun::run(const DataRequest& request) {
-  MvccData store(mvcc_, leases_, budget_.effects().limited(), budget_.effects().limits().version_4);
+  const RequestLimits& limits = budget_.effects().limits();
+  MvccData store(mvcc_, leases_, budget_.effects().limited(), limits.version_4, limits.version_5);
   DataResult result;
   const DataCommand& command = *command_of(request);
   if (is_script(command)) {

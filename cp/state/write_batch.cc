@@ -100,7 +100,7 @@ const Command* WriteBatchReader::next() {
   command.id = next_id_;
   if (!Mutants::on(Mutant::kBatchSharesId)) ++next_id_.sequence.value;
   if (arguments == 0) {
-    command.body = PutView{in_.bytes(), in_.bytes()};
+    command.body = PutView{.key = in_.bytes(), .value = in_.bytes(), .from_redis = true};
   } else {
     auto& data = std::get<DataRequest>(std::get<TxnRequest>(command.body).success.front().op);
     data.args.resize(arguments);

@@ -174,6 +174,12 @@ void KeyHead::record_conversion(const Dot& dot) {
   listed(dot.actor).converted = dot.sequence;
 }
 
+void KeyHead::record_mark(const Dot& dot, KeyMark mark) {
+  Writer& own = listed(dot.actor);
+  own.mark = dot.sequence == own.marked ? std::min(own.mark, mark) : mark;
+  own.marked = dot.sequence;
+}
+
 void KeyHead::clear(const VersionVector& writes) {
   raise(&Writer::cleared, writes);
   std::erase_if(changed_ttls(), [&](const KeyTtl& ttl) { return writes.covers(ttl.dot); });
@@ -229,8 +235,9 @@ void KeyHead::join(const KeyHead& other, const VersionVector& we_saw,
   for (const Writer& theirs : other.writers_) {
     Writer& ours = listed(theirs.actor);
     const auto raise_to = [&](auto... at) { ((ours.*at = std::max(ours.*at, theirs.*at)), ...); };
+    if (theirs.marked > ours.marked) ours.mark = theirs.mark;
     raise_to(&Writer::last, &Writer::expired, &Writer::cleared, &Writer::counted, &Writer::deleted,
-             &Writer::repaired, &Writer::converted);
+             &Writer::repaired, &Writer::converted, &Writer::marked);
   }
   std::erase_if(changed_ttls(), [&](const KeyTtl& ours) {
     return they_saw.covers(ours.dot) && other.find(ours.dot) == nullptr;

@@ -55,6 +55,9 @@ struct KeyTtl {
   friend bool operator==(const KeyTtl&, const KeyTtl&) = default;
 };
 
+// What a write was, for reports. A mark changes no read and no merge.
+enum class KeyMark : std::uint8_t { kNone, kKeyCondition, kElementCondition, kEviction };
+
 class KeyHead {
  public:
   // The positions in one actor's writes.
@@ -65,6 +68,8 @@ class KeyHead {
     Sequence deleted = {};   // its last delete of elements or increments, for reports
     Sequence repaired = {};  // its last write that has changed a cell without leaving its dot there
     Sequence converted = {};  // a repair that publishes a key which an older format has stored
+    Sequence marked = {};     // its last write that has a mark
+    KeyMark mark = KeyMark::kNone;
 
     friend bool operator==(const Writer&, const Writer&) = default;
   };
@@ -126,6 +131,7 @@ class KeyHead {
   void record_delete(const Dot& dot);
   void record_repair(const Dot& dot);
   void record_conversion(const Dot& dot);
+  void record_mark(const Dot& dot, KeyMark mark);
   void clear(const VersionVector& writes);
   // Adds a TTL as it is, beside the others.
   void insert(KeyTtl&& ttl);

@@ -253,6 +253,15 @@ bool ReplicatedKey::settle(const Dot& dot, KeyClock clock) {
   return true;
 }
 
+// The deadline has passed on every clock, so no replica can take this expiry for an early one.
+void ReplicatedKey::evict(const Dot& dot, KeyClock clock) {
+  KeyRoot root = verified_root(head_, cells_, clock);
+  root.expire({}, dot, root.head.seen(), clock);
+  head_ = std::move(root.head);
+  head_.record(dot);
+  head_.record_mark(dot, KeyMark::kEviction);
+}
+
 // Every replica seeds the same key, in whatever order the rows arrive.
 void ReplicatedKey::seed(const LwwTag& tag, std::string_view element,
                          std::optional<std::string> value) {

@@ -192,6 +192,8 @@ class ReplicatedKey {
 
   // Writes the expiry that is due, and decides unverified ones. Returns whether it has used `dot`.
   bool settle(const Dot& dot, KeyClock clock);
+  // Expires the key at once, whatever its TTL is. Call it directly after settle().
+  void evict(const Dot& dot, KeyClock clock);
   // A reservation keeps a state acceptable until release(), whatever expires or is freed meanwhile.
   // As accepts_state(), and reserves the totals of the elements.
   bool reserve_totals(const Arrival& arrival);
@@ -269,6 +271,8 @@ class KeyCommand {
 
   // This must come last.
   void renew(std::int64_t deadline, std::int64_t lease = 0);
+
+  void mark(KeyMark mark) { head_.record_mark(tag_.dot, mark); }
 
   // Before the command, and it has not been cleared since.
   bool key_existed() const { return existed_; }

@@ -81,6 +81,7 @@ node::Checked<ProgramOptions> program_options(const node::Invocation& call,
     if (options.junit.empty())
       return std::unexpected(flags.invalid("program-junit", "a file or a directory"));
   }
+  options.offers_conditions = !flags.has("levels");
   std::string& repeat = options.plan.command = "capstan compare";
   for (const std::string_view name : kProgramFlags) {
     if (flags.has(name))
@@ -119,10 +120,8 @@ int compare_program(const node::Invocation& call, const node::Parsed& flags,
                     const ReportWriter& write) {
   const auto options = program_options(call, flags);
   if (!options) return call.fail(options.error().sentence);
-  // Like a script, a program chooses its own data types.
-  const auto deployments = deployments_of(
-      Workload{.script = "program"},
-      "cp," + (flags.has("levels") ? flags.text("levels") : "cp-local,ap-quorum,ap-local"));
+  const auto deployments = program_deployments(flags.has("levels") ? flags.text("levels")
+                                                                   : "cp-local,ap-quorum,ap-local");
   if (!deployments) return call.fail(flags.invalid("levels", deployments.error()).sentence);
   const std::string out = flags.text("out");
   const std::string stem = out + '/' + program_report_name(options->command);

@@ -78,7 +78,8 @@ bool ClientView::is_reset(const Operation& op) const {
 
 std::string ClientView::command_of(const Operation& op) const {
   if (const Exchange* exchange = exchange_of(op)) return std::string(name_in(*exchange));
-  return recorded_command(op) == "list" ? "a key scan" : recorded_command(op);
+  const std::string& command = recorded_command(op);
+  return command == "list" || command == "scan.keys" ? "a key scan" : command;
 }
 
 Exchange ClientView::request_of(const Operation& op) const {

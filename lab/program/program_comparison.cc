@@ -17,7 +17,7 @@ namespace {
 auto level_cost(const Deployment& deployment) {
   const Consistency levels = deployment.consistency();
   return std::tuple(waits_for_peers(levels.read), waits_for_peers(levels.write),
-                    deployment.mode() == Mode::kCp, levels.read);
+                    deployment.mode() == Mode::kCp, levels.read, deployment.decides_locally);
 }
 
 bool is_unplanned_outage(const TrialFigures& figures) {
@@ -74,6 +74,7 @@ class LevelSearch {
     for (std::size_t i = comparison_.levels.size(); i-- > 1 && !has_ended();) {
       run_conditions(i);
       consider(i);
+      if (offer_conditions(i)) ++i;
     }
     consider(0);
     return failure_;
@@ -81,6 +82,20 @@ class LevelSearch {
 
  private:
   bool has_ended() const { return failure_ || cp_.counterexample() != nullptr; }
+
+  // Returns true if it has inserted a level at `index`.
+  bool offer_conditions(std::size_t index) {
+    std::vector<ProgramLevel>& levels = comparison_.levels;
+    Deployment deployment = levels[index].deployment;
+    if (!comparison_.options.offers_conditions || deployment.level != ComparedLevel::kApLocal ||
+        std::exchange(deployment.decides_locally, true) ||
+        std::ranges::count(levels[index].runs, TrialResult::kRefused, &TrialFigures::result) == 0) {
+      return false;
+    }
+    CAPSTAN_ASSERT(!comparison_.choice && levels.size() < levels.capacity());  // `cp_` stays valid
+    levels.insert(levels.begin() + static_cast<std::ptrdiff_t>(index), {deployment});
+    return true;
+  }
 
   void run_conditions(std::size_t index) {
     ProgramLevel& level = comparison_.levels[index];
@@ -171,6 +186,7 @@ class LevelSearch {
     if (waits_for_peers(reads) || reads == ConsistencyLevel::kBounded) return;
     for (const ProgramLevel& cheaper : std::span(comparison_.levels).subspan(index + 1)) {
       const TrialFigures* failed = cheaper.counterexample();
+      if (cheaper.deployment.decides_locally) continue;  // a condition may have used the stale read
       if (failed != nullptr && failed->result == TrialResult::kWrong &&
           failed->total.of(Anomaly::kStaleRead) > 0 && had_outage(level, failed->trial.condition))
         level.shares_failure_of = cheaper.deployment;
@@ -304,6 +320,7 @@ std::expected<ProgramComparison, RunFailure> compare_program_levels(
   std::ranges::stable_sort(deployments, std::greater(), level_cost);
   CAPSTAN_ASSERT(deployments.at(0).level == ComparedLevel::kCp);
   ProgramComparison comparison{options};
+  comparison.levels.reserve(deployments.size() + 1);
   for (const Deployment& deployment : deployments) comparison.levels.push_back({deployment});
   if (auto failure = LevelSearch(comparison, run, on_result).search())
     return std::unexpected(*std::move(failure));

@@ -3,7 +3,8 @@
 // The program first runs on a healthy CP cluster, and then at CP in each condition. The other
 // levels follow from the cheapest on. A level gets the runs with moves and with a crash while it
 // can still be the answer for the program or for one of its tests. A level that would be the answer
-// also gets the other placements of the connections.
+// also gets the other placements of the connections. If AP local refuses a command, the same level
+// follows with local conditions.
 //
 // Invariant: no run ruled out the choice or CP. A choice other than CP also had all its placements
 // and a race, and was faster or more available than CP.

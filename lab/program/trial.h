@@ -69,6 +69,7 @@ struct ProgramOptions {
   Micros move_rtt = 0;             // replaces `rtt` in kMove if reads wait for no peer
   Micros pace = 0;                 // delays each Redis reply; see lab/program/test_timeline.h
   std::string junit = {};          // --program-junit
+  bool offers_conditions = false;  // a refusal at AP local adds that level with local conditions
   std::vector<std::string> test_order = {};  // the IDs of the healthy run
 
   // The round trip to the affected node in a condition with lag.

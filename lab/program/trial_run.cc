@@ -208,6 +208,7 @@ ClusterOptions trial_cluster(const ProcessRun& processes, const ProgramOptions& 
   std::vector<std::string>& flags = cluster.serve_flags;
   flags.insert(flags.end(), {"--record", "--record-bytes=256MiB",
                              "--consistency=" + to_text(deployment.consistency())});
+  if (deployment.decides_locally) flags.emplace_back("--conditions=local");
   if (trial.condition != Condition::kPartition && trial.condition != Condition::kHeal &&
       trial.condition != Condition::kKill) {  // a busy machine must not cause an outage
     const Micros timeout = std::max(kSecond, LinkLatency{options.rtt}.election_timeout());

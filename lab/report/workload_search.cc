@@ -221,6 +221,7 @@ std::string missing_guarantees(const Deployment& deployment) {
   const bool is_ap = deployment.mode() == Mode::kAp;
   std::string text = is_ap ? "Concurrent writes merge, and no condition holds across nodes."
                            : "Separate requests are not atomic.";
+  if (deployment.decides_locally) text += " Two nodes can both grant one lock.";
   if (read == kLocal)
     text += " A read can be stale without limit, and can go back in time on another node.";
   if (read == kSession) text += " A read can miss the writes of other users without limit.";

@@ -11,6 +11,8 @@
 
 namespace capstan::lab {
 
+constexpr std::string_view kConditionsSuffix = "-conditions";
+
 Consistency Deployment::consistency() const {
   using enum ConsistencyLevel;
   constexpr Consistency kByLevel[] = {{kLinearizable, kLinearizable},
@@ -41,7 +43,8 @@ ComparedLevel Deployment::recorded_level() const {
 }
 
 std::string Deployment::name() const {
-  return std::string(to_text(level)) + std::array{"", "-lww", "-crdt"}[std::to_underlying(model)];
+  return std::string(to_text(level)) + std::array{"", "-lww", "-crdt"}[std::to_underlying(model)] +
+         std::string(decides_locally ? kConditionsSuffix : "");
 }
 
 std::string Deployment::label() const {
@@ -49,11 +52,13 @@ std::string Deployment::label() const {
                           "CP local",   "AP quorum",  "AP write-quorum",
                           "AP bounded", "AP session", names_level ? "AP local" : "AP"};
   return std::string(levels[std::to_underlying(level)]) +
-         std::array{"", " LWW", " CRDT"}[std::to_underlying(model)];
+         std::array{"", " LWW", " CRDT"}[std::to_underlying(model)] +
+         (decides_locally ? " conditions" : "");
 }
 
 std::string Deployment::key() const {
-  std::string text = ascii_lower(Deployment{level, model}.label());
+  std::string text = ascii_lower(
+      Deployment{.level = level, .model = model, .decides_locally = decides_locally}.label());
   std::ranges::replace(text, ' ', '_');
   std::ranges::replace(text, '-', '_');
   return text;
@@ -65,7 +70,8 @@ std::string Deployment::flags() const {
                  "bounded:", "session",  ""}[std::to_underlying(level)];
   if (is_bounded()) name += flag_duration(staleness);
   return "--mode=" + std::string(capstan::to_text(mode())) +
-         (name.empty() ? "" : " --consistency=" + name);
+         (name.empty() ? "" : " --consistency=" + name) +
+         (decides_locally ? " --conditions=local" : "");
 }
 
 std::expected<std::vector<Deployment>, std::string> deployments_of(
@@ -95,6 +101,28 @@ std::expected<std::vector<Deployment>, std::string> deployments_of(
       "ap-bounded, ap-session and ap-local" +
       std::string(workload.has_crdt_variant ? ", where an AP level may end in -lww or -crdt"
                                             : "; this workload has no CRDT variant"));
+}
+
+// Like a script, a program chooses its own data types.
+std::expected<std::vector<Deployment>, std::string> program_deployments(const std::string& levels) {
+  const Workload program{.script = "program"};
+  std::string plain = "cp", deciding;
+  for (const std::string& word : node::split(levels, ',')) {
+    std::string name(node::trim_whitespace(word));
+    const bool decides = name.starts_with("ap-") && name.ends_with(kConditionsSuffix);
+    if (decides) name.resize(name.size() - kConditionsSuffix.size());
+    (decides ? deciding : plain) += ',' + name;
+  }
+  auto all = deployments_of(program, plain + (levels.empty() ? "," : ""));
+  const auto more = deployments_of(program, "cp" + deciding);
+  if (!all || !more) {
+    return std::unexpected((all ? more : all).error() + "; an AP level may end in -conditions");
+  }
+  for (Deployment one : *more) {
+    one.decides_locally = true;
+    if (one.mode() == Mode::kAp) all->push_back(one);
+  }
+  return all;
 }
 
 }  // namespace capstan::lab

@@ -22,6 +22,7 @@ struct Deployment {
   DataModel model = DataModel::kNative;
   bool names_level = false;              // false: "AP" stands for the level local
   Micros staleness = kDefaultStaleness;  // the bound of a bounded level
+  bool decides_locally = false;          // an AP level of a program, with --conditions=local
 
   Mode mode() const { return level < ComparedLevel::kApQuorum ? Mode::kCp : Mode::kAp; }
   Consistency consistency() const;
@@ -41,5 +42,7 @@ struct Deployment {
 // default level of each mode. The error describes the accepted input.
 std::expected<std::vector<Deployment>, std::string> deployments_of(
     const Workload& workload, const std::optional<std::string>& levels = {});
+// The same for a program. It always has CP, and an AP level may end in "-conditions".
+std::expected<std::vector<Deployment>, std::string> program_deployments(const std::string& levels);
 
 }  // namespace capstan::lab

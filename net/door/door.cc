@@ -442,6 +442,7 @@ Status DoorImpl::listen(const DoorImpl* blocked) {
     if (!listener) return std::unexpected(listener.error());
     listeners_.push_back(std::move(*listener));
   }
+  if (!listeners_.empty()) context_.tcp_port = ports().front();
   loop_.add_turn_user(*this);
   timer_.every(kTickInterval, [this] { tick(); });
   return {};

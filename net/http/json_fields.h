@@ -451,6 +451,11 @@ void keyspace_settings(Io& io, Is<KeyspaceRequest> auto& r) {
   io.optional("durability", rule.durability, kDurabilityWords);
   if (Io::kReads && r.action == kCreate) key_types(io, rule.types);
 }
+void keyspace_options(auto& io, Is<KeyspaceOptions> auto& options) {
+  io.optional("conditions", options.conditions, kConditionWords);
+  io.optional("quota", options.quota);
+  io.optional("eviction", options.eviction, kEvictionWords);
+}
 template <class Io>
 void fields(Io& io, Is<KeyspaceRequest> auto& r) {
   using enum KeyspaceRequest::Action;
@@ -461,12 +466,14 @@ void fields(Io& io, Is<KeyspaceRequest> auto& r) {
   if (r.action == kCreate || r.action == kSwitch || r.action == kConfigure ||
       r.action == kObstacles) {
     io.optional("scripts", rule.scripts, kScriptWords);
+    keyspace_options(io, rule.options);
     if constexpr (Io::kReads) {
-      if (r.action == kConfigure && rule.scripts && io.find("consistency") != nullptr) {
-        io.fail("set either scripts or consistency in one request");
+      if (r.action == kConfigure && !rule.sets_levels() && io.find("consistency") != nullptr) {
+        io.fail(rule.scripts ? "set either scripts or consistency in one request"
+                             : "set consistency in a request of its own");
       }
     }
-    levels(io, rule.consistency, r.action == kConfigure && !rule.scripts);
+    levels(io, rule.consistency, r.action == kConfigure && rule.sets_levels());
   }
   keyspace_settings(io, r);
   // A forgotten prefix must not change the default keyspace.
@@ -491,9 +498,14 @@ void fields(Io& outer, Is<KeyspacesResult> auto& r) {
     io.optional("siblings", rule.siblings, kSiblingWords);
     levels(io, rule.consistency);
     io.optional("scripts", rule.scripts, kScriptWords);
+    keyspace_options(io, rule.options);
     if constexpr (Io::kReads) r.writes.emplace_back();
+    if constexpr (Io::kReads) r.used_bytes.emplace_back();
     const auto index = static_cast<std::size_t>(&rule - r.rules.data());
     if (index < r.writes.size()) io.field("writes", r.writes[index]);
+    if (index < r.used_bytes.size() && rule.options.quota_bytes() > 0) {
+      io.field("used_bytes", r.used_bytes[index]);
+    }
     io.optional("leaving", rule.leaving);
     io.optional("returning", rule.returning);
     io.optional("without", rule.without, kId);
@@ -601,6 +613,12 @@ void fields(auto& io, Is<ConflictsResult> auto& r) {
   io.field("conflicts", r.conflicts);
   io.field("total", r.total);
   io.field("dropped", r.dropped);
+  io.optional("conditions", r.conditions);
+}
+void fields(auto& io, Is<ConditionConflict> auto& c) {
+  io.field("key", c.key, kBytes);
+  io.field("first_id", c.first_id);
+  io.field("second_id", c.second_id);
 }
 void fields(auto& io, Is<Conflict> auto& c) {
   io.field("number", c.number);

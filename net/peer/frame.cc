@@ -60,6 +60,8 @@ std::string_view to_text(FrameKind kind) {
       return "fragment";
     case FrameKind::kPubSub:
       return "pubsub";
+    case FrameKind::kAccesses:
+      return "accesses";
     case FrameKind::kCp:
       return "cp";
     case FrameKind::kAp:

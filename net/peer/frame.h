@@ -39,8 +39,9 @@ enum class FrameKind : std::uint8_t {
   kCp = 16,
   kAp = 17,
   kPubSub = 18,  // net/pubsub/link.h; requires cluster version 3
+  kAccesses = 19,  // node/machine/cache/cache_keeper.h; requires cluster version 5
 };
-inline constexpr std::size_t kFrameKinds = 19;  // above the highest, for counters by kind
+inline constexpr std::size_t kFrameKinds = 20;  // above the highest, for counters by kind
 std::string_view to_text(FrameKind kind);       // hello, go, ..., cp, ap
 
 inline constexpr std::uint8_t kFrameVersion = 1;

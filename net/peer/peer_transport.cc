@@ -307,6 +307,7 @@ void PeerTransport::State::frame_of_link(Peer& peer, const Frame& frame) {
       return fragment_frame(peer, frame.payload);
     case FrameKind::kLifecycle:
     case FrameKind::kPubSub:
+    case FrameKind::kAccesses:
       return events.on_frame(peer.address.id, frame.kind, frame.payload);
     case FrameKind::kCp:
     case FrameKind::kAp:

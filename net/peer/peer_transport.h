@@ -134,7 +134,7 @@ class PeerEvents {
   // The link stands. A different disk than last time has been reported as state().disk_changes.
   virtual void on_connected(const PeerGreeting& peer) = 0;
   virtual void on_disconnected(MemberId peer, const std::string& why) = 0;
-  // kCp, kAp, kLifecycle or kPubSub. The payload is 8-byte aligned and valid only in the call.
+  // A kind of the node or its engines. The payload is 8-byte aligned and valid only in the call.
   virtual void on_frame(MemberId from, FrameKind kind, ByteView payload) = 0;
   // At most once per 5 s and peer: why no link to `name` can be, as a sentence for people ("n2 was
   // started with 2 members, n1 with 1: give every node the same --join"). Already traced.

@@ -13,15 +13,13 @@
 namespace capstan::net {
 
 void say_hello(RespWriter& out, std::int64_t client_id, const DoorContext& context);
-// INFO [section ...]. A field that Capstan does not measure is left out.
-void say_info(RespWriter& out, const std::vector<std::string>& sections, const StatusResult& status,
-              const DoorContext& context);
 // SLOWLOG and LATENCY answer as Redis does when both logs are disabled, which CONFIG GET reports.
 void say_slowlog(RespWriter& out, const RespArgs& args);
 void say_latency(RespWriter& out, const RespArgs& args);
 // COMMAND [COUNT | DOCS]
 void say_commands(RespWriter& out, const RespArgs& args);
 // CONFIG GET pattern ...: what redis-benchmark and monitoring look for.
-void say_config(RespWriter& out, const RespArgs& args, NotifyMask mask);
+void say_config(RespWriter& out, const RespArgs& args, NotifyMask mask,
+                const KeyspaceOptions& keyspace);
 
 }  // namespace capstan::net

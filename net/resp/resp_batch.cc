@@ -41,7 +41,7 @@ struct RespSession::Batch::Writes {
     // A closed account has discarded replies.
     if (!durable && !session.account().closed()) {
       std::string error;
-      RespWriter(error, session.version_).error(error_of(reply));
+      session.writer(error).error(error_of(reply));
       for (const Extent& write : std::views::reverse(std::span(replies).first(count))) {
         slot.said.replace(write.offset, write.size, error);
       }
@@ -142,7 +142,7 @@ void RespSession::Batch::add_reply(bool wrote, const Encode& encode) {
   }
   if (slot_->commands++ > 0) ++session_.joined_commands_;
   const std::size_t offset = slot_->said.size();
-  RespWriter out(slot_->said, session_.version_);
+  RespWriter out = session_.writer(slot_->said);
   encode(out);
   if (wrote) {
     writes_->replies.at(writes_->count++) = {offset, slot_->said.size() - offset};
@@ -151,12 +151,16 @@ void RespSession::Batch::add_reply(bool wrote, const Encode& encode) {
     slot_->charge.bytes += session_.account().begin_request(requests_[served_].size(), false).bytes;
   }
   session_.hold_output(slot_->said, offset);
+  session_.begin_timing(*row_);
   ++served_;
   has_next_.reset();
 }
 
 void RespSession::Batch::get_result(std::optional<ByteView> value) {
-  add_reply(false, [value](RespWriter& out) { value ? out.bulk(*value) : out.null(); });
+  add_reply(false, [value](RespWriter& out) {
+    out.count_lookup(value.has_value());
+    value ? out.bulk(*value) : out.null();
+  });
 }
 
 void RespSession::Batch::put_result() {
@@ -175,6 +179,7 @@ void RespSession::Batch::data_result(DataResult&& result, bool wrote) {
   const DataCommand& command = *command_.data;
   const auto* failure = std::get_if<DataError>(&result.value);
   std::string error = failure != nullptr ? failure->text : std::string();
+  session_.context().resp_stats.count_lookups(result);
   add_reply(wrote, [&](RespWriter& out) {
     if (plan_) {
       TxnResult& single = session_.single_;
@@ -214,6 +219,7 @@ void RespSession::Batch::defer_result() {
   if (proposal_ == nullptr) proposal_ = std::make_unique<Proposal>(session_, requests_.size());
   proposal_->add(session_, command_.data, plan_ ? std::move(plan_->say) : nullptr,
                  requests_[served_].size());
+  session_.begin_timing(*row_);
   ++served_;
   has_next_.reset();
 }

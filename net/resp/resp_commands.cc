@@ -90,7 +90,9 @@ Planned string_read_plan(ByteView key, WriteReply reply) {
   plan->add<RangeRequest>().range.key = key;
   plan->say = [reply](RespWriter& out, TxnResult& txn) {
     const ResponseOp& response = txn.responses.at(0);
-    if (const auto kind = collection_in(response)) return out.error(data::not_a_string(*kind).text);
+    const auto kind = collection_in(response);
+    out.count_lookup(kind || found(response) != nullptr);
+    if (kind) return out.error(data::not_a_string(*kind).text);
     reply(out, found(response));
   };
   return plan;
@@ -113,7 +115,10 @@ Planned plan_mget(const RespArgs& args) {
       return out.error(data::not_a_string(CollectionKind::kHyperLogLog).text);
     }
     out.array(txn.responses.size());
-    for (const ResponseOp& response : txn.responses) say_value(out, found(response));
+    for (const ResponseOp& response : txn.responses) {
+      out.count_lookup(found(response) != nullptr || collection_in(response));
+      say_value(out, found(response));
+    }
   };
   return plan;
 }
@@ -262,9 +267,11 @@ Planned plan_keys_in(const RespArgs& args, Database database) {
     out.array(keys.size());
     for (const std::string* key : keys) out.bulk(database.name_of(*key));
   };
-  RespPieces pieces{ask_for_keys(from, end, kKeysAtOnce), nullptr};
+  std::vector<KeyRange> ranges = database.parts_of({from, end});
+  if (ranges.empty()) ranges.push_back({from, end});
+  RespPieces pieces{ask_for_keys(ranges[0].key, ranges[0].end, kKeysAtOnce), nullptr};
   pieces.next =
-      [glob = GlobMatcher(pattern), database, end = end, bytes = std::size_t{0},
+      [glob = GlobMatcher(pattern), database, ranges = std::move(ranges), bytes = std::size_t{0},
        pages = std::vector<ResponseOp>()](TxnResult& answer) mutable -> std::optional<TxnRequest> {
     auto& result = std::get<DataResult>(answer.responses.at(0).result);
     auto& some = std::get<std::vector<DataResult>>(result.value);
@@ -286,7 +293,8 @@ Planned plan_keys_in(const RespArgs& args, Database database) {
                                           std::to_string(kKeysReplyBytesMax) + " bytes. Use SCAN"};
       return std::nullopt;
     }
-    if (more) return ask_for_keys(database.resume_at(last + '\0'), end, kKeysAtOnce);
+    more ? void(ranges[0].key = last + '\0') : void(ranges.erase(ranges.begin()));
+    if (!ranges.empty()) return ask_for_keys(ranges[0].key, ranges[0].end, kKeysAtOnce);
     answer.responses = std::move(pages);
     return std::nullopt;
   };
@@ -351,8 +359,9 @@ std::vector<RespCommand> all_commands() {
   std::ranges::copy(RespSession::connection_commands(), std::back_inserter(all));
   for (const DataCommand& data : data_commands()) {
     // The store's own, and those that clients put otherwise.
-    constexpr std::string_view kWithin[] = {"del.some", "end",          "flush",
-                                            "list",     "memory.usage", "part"};
+    constexpr std::string_view kWithin[] = {
+        "del.some", "end",          "evict", "evict.list",    "flush",
+        "list",     "memory.usage", "part",  "scan.elements", "scan.keys"};
     if (std::ranges::find(kWithin, data.name) != std::end(kWithin) || is_script(data) ||
         data.name.starts_with("redelivery.") ||
         std::ranges::find(all, data.name, &RespCommand::name) != all.end()) {

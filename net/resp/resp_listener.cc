@@ -12,8 +12,6 @@
 namespace capstan::net {
 namespace {
 
-constexpr std::int64_t kOfStream = -1;
-
 pubsub::Topic topic_of(ByteView name, bool pattern) {
   using enum pubsub::Topic::Kind;
   return {pattern ? kPattern : kChannel, std::string(name)};
@@ -31,32 +29,30 @@ bool wants_patterns(const RespArgs& args) {
   return subscription_of(args) == Subscription::kPattern;
 }
 
-bool ends_before(const std::string& a, const std::string& b) {
-  return !a.empty() && (b.empty() || a < b);
-}
-
 }  // namespace
 
 // ---- Subscriptions ------------------------------------------------------------------------------
 
-// Of which keys this may tell; nullopt: it receives no notifications.
-std::optional<RespListener::Keys> RespListener::keys_of(ByteView name, bool pattern) {
+// The keys of each database for which a name can receive notifications.
+RespListener::KeysByDatabase RespListener::keys_of(ByteView name, bool pattern) {
   const std::string begins = pattern ? glob_prefix(name) : std::string(name);
   const auto with_prefix = [](const std::string& prefix) {
     std::string end = prefix.empty() ? "" : end_of_prefix(prefix);
     if (end == std::string(1, '\0')) end.clear();
-    return Keys{prefix, std::move(end)};
+    return EventFeed::Keys{prefix, std::move(end)};
   };
+  KeysByDatabase keys;
   for (std::size_t database = 0; database < kDatabases; ++database) {
     const auto& [keyspace, keyevent] = notification_prefixes(database);
     if (begins.starts_with(keyspace)) {
       const std::string key = database_prefix(database) + begins.substr(keyspace.size());
-      return pattern ? with_prefix(key) : Keys{key, key + '\0'};
+      keys[database] = pattern ? with_prefix(key) : EventFeed::Keys{key, key + '\0'};
+    } else if (begins.starts_with(keyevent) ||
+               (pattern && (keyspace.starts_with(begins) || keyevent.starts_with(begins)))) {
+      keys[database] = with_prefix(database_prefix(database));
     }
-    if (begins.starts_with(keyevent)) return with_prefix(database_prefix(database));
-    if (pattern && (keyspace.starts_with(begins) || keyevent.starts_with(begins))) return Keys{};
   }
-  return std::nullopt;
+  return keys;
 }
 
 // As in Redis, shard channels are counted separately.
@@ -71,18 +67,13 @@ void RespListener::confirm(const RespArgs& args, const ByteView* name, RespWrite
 
 std::optional<std::string> RespListener::subscribe(const RespArgs& args, RespWriter& out) {
   const bool pattern = wants_patterns(args);
-  std::optional<Keys> keys = keys_;
+  KeysByDatabase keys;
   std::size_t bytes = bytes_;
   for (const ByteView name : std::span(args).subspan(1)) {
-    std::optional<Keys> more = keys_of(name, pattern);
     bytes += name.size();
-    if (!more) continue;
-    if (!keys) {
-      keys = std::move(more);
-      continue;
+    for (const auto& [database, more] : keys_of(name, pattern)) {
+      keys.try_emplace(database, more).first->second.include(more);
     }
-    keys->from = std::min(keys->from, more->from);
-    if (ends_before(keys->to, more->to)) keys->to = more->to;
   }
   Names& names = names_[std::to_underlying(subscription_of(args))];
   if (bytes > kRespChannelBytesMax ||
@@ -92,13 +83,13 @@ std::optional<std::string> RespListener::subscribe(const RespArgs& args, RespWri
            " patterns, with a total of " + std::to_string(kRespChannelBytesMax) +
            " bytes. Open another connection for more";
   }
-  if (keys && (!keys_ || keys->from != keys_->from || keys->to != keys_->to)) {
-    if (!stream_) stream_ = open_stream_();
-    if (auto no = watch(*keys)) {
-      if (watching_ == 0) stream_.reset();
+  for (const auto& [database, range] : keys) {
+    if (!feeds_.contains(database)) feeds_.emplace(database, open_stream_(database == 0));
+    if (auto no = feeds_.at(database).include(range)) {
+      std::erase_if(feeds_,
+                    [this](const auto& one) { return watching_ == 0 || !one.second.keys(); });
       return no;
     }
-    keys_ = std::move(keys);
   }
   for (const ByteView name : std::span(args).subspan(1)) {
     if (names.emplace(name).second) added(name, pattern);
@@ -124,7 +115,7 @@ void RespListener::unsubscribe(const RespArgs& args, RespWriter& out) {
 
 void RespListener::added(ByteView name, bool pattern) {
   bytes_ += name.size();
-  if (keys_of(name, pattern) && ++watching_ == 1) {
+  if (!keys_of(name, pattern).empty() && ++watching_ == 1) {
     broker_.subscribe(topic_of(kKeyMissChannel, false), subscriber_);
   }
   if (is_notification_channel(name)) return;
@@ -134,13 +125,9 @@ void RespListener::added(ByteView name, bool pattern) {
 
 void RespListener::removed(ByteView name, bool pattern) {
   bytes_ -= name.size();
-  if (keys_of(name, pattern) && --watching_ == 0) {
+  if (!keys_of(name, pattern).empty() && --watching_ == 0) {
     broker_.unsubscribe(topic_of(kKeyMissChannel, false), subscriber_);
-    stream_.reset();
-    keys_.reset();
-    watches_.clear();
-    events_ = std::vector<WatchEvent>();
-    next_ = event_bytes_ = 0;
+    feeds_.clear();
   }
   if (is_notification_channel(name)) return;
   broker_bytes_ -= bytes_in_broker(name);
@@ -160,7 +147,7 @@ std::optional<Refusal> RespListener::check(const RespArgs& args, Handler& node,
                                            const Caller& caller) {
   const bool pattern = wants_patterns(args);
   for (const ByteView name : std::span(args).subspan(1)) {
-    if (keys_of(name, pattern)) continue;
+    if (!keys_of(name, pattern).empty()) continue;
     if (name.starts_with("__keyspace@") || name.starts_with("__keyevent@")) {
       return Refusal{Reason::kInvalid,
                      "refused: only databases 0 to 15 exist. Use a name like __keyspace@0__:KEY or "
@@ -177,7 +164,10 @@ bool RespListener::has_lost_quorum(const Handler& node) const {
     return !is_notification_channel(name) && !is_sentinel_channel(name) &&
            node.mode_of(name) == Mode::kCp;
   };
-  return (keys_ && node.mode_of(keys_->from) == Mode::kCp) ||
+  const auto has_cp_keys = [&](const auto& feed) {
+    return node.mode_of(feed.second.keys().value_or(EventFeed::Keys()).from) == Mode::kCp;
+  };
+  return std::ranges::any_of(feeds_, has_cp_keys) ||
          std::ranges::any_of(names(Subscription::kChannel), is_cp) ||
          std::ranges::any_of(names(Subscription::kShardChannel), is_cp) ||
          std::ranges::any_of(names(Subscription::kPattern), is_cp, glob_prefix);
@@ -185,74 +175,31 @@ bool RespListener::has_lost_quorum(const Handler& node) const {
 
 // ---- What happens -------------------------------------------------------------------------------
 
-// In place of the watch there is, from now on. A stream answers at once.
-std::optional<std::string> RespListener::watch(const Keys& keys) {
-  WatchRequest request;
-  request.range = {keys.from, keys.to.empty() ? std::string(1, '\0') : keys.to};
-  request.id = ++last_;
-  watches_[last_] = UINT64_MAX;
-  stream_->create(std::move(request));
-  if (last_ > 1) stream_->ask_progress();  // the one before may go then
-  while (std::optional<WatchMessage> message = stream_->next()) {
-    const bool is_answer = message->created;
-    if (auto no = take(*std::move(message))) {
-      watches_.erase(last_);
-      return no;
-    }
-    if (is_answer) break;
-  }
-  return std::nullopt;
+std::size_t RespListener::memory_bytes() const {
+  std::size_t bytes = bytes_ + 64 * total() + broker_bytes_;
+  for (const auto& [database, feed] : feeds_) bytes += feed.memory_bytes();
+  return bytes;
 }
 
-std::optional<std::string> RespListener::take(WatchMessage message) {
-  if (message.end) return "CLUSTERDOWN " + message.end->detail;
-  if (message.created && message.canceled) {
-    return (message.denied ? "NOPERM " : "ERR ") + message.cancel_reason;
-  }
-  if (message.created) {
-    for (auto& [id, upto] : watches_) {
-      if (id < message.id) upto = std::min(upto, message.header.revision.value);
-    }
-    return std::nullopt;
-  }
-  if (message.id == kOfStream) {
-    // All of them have told everything up to here.
-    std::erase_if(watches_, [&](const auto& watch) {
-      if (watch.second > message.header.revision.value) return false;
-      stream_->cancel(watch.first);
-      return true;
-    });
-    return std::nullopt;
-  }
-  const auto watch = watches_.find(message.id);
-  if (watch == watches_.end()) return std::nullopt;  // given up
-  if (message.compacted) {
-    return "ERR notifications were dropped because the client read them too slowly. Subscribe "
-           "again and reread the keys";
-  }
-  if (message.canceled) return "NOPERM " + message.cancel_reason;
-  std::erase_if(message.events, [&](const WatchEvent& event) {
-    return event.kv.mod_revision.value > watch->second;
-  });
-  for (const WatchEvent& event : message.events) event_bytes_ += sizeof event + event.kv.key.size();
-  std::ranges::move(message.events, std::back_inserter(events_));
-  return std::nullopt;
-}
-
+// The revisions restore the order of the events within one replication group.
 std::optional<std::string> RespListener::tell(RespWriter& out, const std::string& said,
                                               std::size_t bytes, NotifyMask mask) {
-  while (stream_ && said.size() < bytes) {
-    if (next_ < events_.size()) {
-      const KeyValue& event = events_[next_++].kv;
-      if (event.version == 1) notify(event.key, "new", mask, out);
-      notify(event.key, event.value, mask, out);
-      continue;
+  while (said.size() < bytes) {
+    EventFeed* first = nullptr;
+    bool is_own = false;
+    for (auto& [database, feed] : feeds_) {
+      if (auto end = feed.fill()) return end;
+      const KeyValue* event = feed.front();
+      if (event == nullptr || (first && first->front()->mod_revision <= event->mod_revision))
+        continue;
+      first = &feed;
+      is_own = Database(database).contains(event->key);
     }
-    events_ = std::vector<WatchEvent>();
-    next_ = event_bytes_ = 0;
-    std::optional<WatchMessage> message = stream_->next();
-    if (!message) break;
-    if (auto end = take(*std::move(message))) return end;
+    if (first == nullptr) break;
+    const KeyValue& event = *first->front();
+    if (is_own && event.version == 1) notify(event.key, "new", mask, out);
+    if (is_own) notify(event.key, event.value, mask, out);
+    first->pop();
   }
   return std::nullopt;
 }

@@ -4,8 +4,8 @@
 //   __keyspace@N__:KEY     the event of this key           "set", "del", "expired", ...
 //   __keyevent@N__:EVENT   the key of this event
 //
-// These subscriptions share one watch, so that their events are in order. Its range holds the keys
-// of all of them. The listener registers every other channel and pattern with the broker.
+// The subscriptions of one database share a feed. The listener registers every other channel and
+// pattern with the broker.
 #pragma once
 
 #include <array>
@@ -21,6 +21,7 @@
 
 #include "core/api/watch.h"
 #include "net/resp/resp_channels.h"
+#include "net/resp/resp_event_feed.h"
 #include "net/resp/resp_notify_mask.h"
 
 namespace capstan::net {
@@ -31,7 +32,7 @@ inline constexpr std::size_t kRespPatternsMax = 100;  // each may repeat every e
 
 class RespListener {
  public:
-  using OpenStream = std::function<std::unique_ptr<WatchStream>()>;
+  using OpenStream = std::function<std::unique_ptr<WatchStream>(bool skips_databases)>;
 
   // `broker` and `subscriber` outlive the listener.
   RespListener(pubsub::Broker& broker, pubsub::Subscriber& subscriber, OpenStream open_stream)
@@ -52,7 +53,7 @@ class RespListener {
 
   bool empty() const { return total() == 0; }
   std::size_t count(Subscription kind) const { return names(kind).size(); }
-  std::size_t memory_bytes() const { return bytes_ + 64 * total() + event_bytes_ + broker_bytes_; }
+  std::size_t memory_bytes() const;
 
   // Appends what is to be told, about `bytes` of it. An error: it was the last.
   std::optional<std::string> tell(RespWriter& out, const std::string& said, std::size_t bytes,
@@ -64,12 +65,8 @@ class RespListener {
                RespWriter& out) const;
 
  private:
-  struct Keys {  // [from, to); `to` empty: no end
-    std::string from, to;
-  };
-  static std::optional<Keys> keys_of(ByteView name, bool pattern);
-  std::optional<std::string> watch(const Keys& keys);
-  std::optional<std::string> take(WatchMessage message);
+  using KeysByDatabase = std::map<std::size_t, EventFeed::Keys>;
+  static KeysByDatabase keys_of(ByteView name, bool pattern);
   void publish(const std::string& channel, ByteView text, RespWriter& out) const;
 
   using Names = std::set<std::string, std::less<>>;
@@ -84,17 +81,10 @@ class RespListener {
   pubsub::Subscriber& subscriber_;
   std::size_t broker_bytes_ = 0;
   const OpenStream open_stream_;
-  std::size_t watching_ = 0;             // subscriptions that need the stream
-  std::unique_ptr<WatchStream> stream_;  // null while there are none
-  std::array<Names, 3> names_;           // by Subscription
-  std::size_t bytes_ = 0;  // of their names
-  std::optional<Keys> keys_;
-  // By number; each tells what happened up to where the next begins.
-  std::map<std::int64_t, std::uint64_t> watches_;
-  std::int64_t last_ = 0;
-  std::vector<WatchEvent> events_;  // taken, and from next_ on not told yet
-  std::size_t next_ = 0;
-  std::size_t event_bytes_ = 0;
+  std::size_t watching_ = 0;                // subscriptions that need a feed
+  std::map<std::size_t, EventFeed> feeds_;  // by database; empty while there are none
+  std::array<Names, 3> names_;              // by Subscription
+  std::size_t bytes_ = 0;                   // of their names
 };
 
 }  // namespace capstan::net

@@ -18,9 +18,9 @@ constexpr int kMaskBits = 16;
 
 char class_of_event(ByteView event) {
   constexpr std::pair<ByteView, char> kClasses[] = {
-      {"set", '$'},     {"incrby", '$'},   {"pfadd", '$'},   {"del", 'g'},
-      {"expire", 'g'},  {"persist", 'g'},  {"expired", 'x'}, {"new", 'n'},
-      {"keymiss", 'm'}, {"register", 'd'}, {"rpush", 'l'},   {"rpop", 'l'}};
+      {"set", '$'},     {"incrby", '$'},  {"pfadd", '$'},  {"del", 'g'},     {"expire", 'g'},
+      {"persist", 'g'}, {"expired", 'x'}, {"new", 'n'},    {"keymiss", 'm'}, {"register", 'd'},
+      {"rpush", 'l'},   {"rpop", 'l'},    {"evicted", 'e'}};
   for (const auto& [name, flag] : kClasses) {
     if (name == event) return flag;
   }

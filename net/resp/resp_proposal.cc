@@ -59,12 +59,13 @@ void RespSession::Proposal::complete(RespSession& session, Reply&& reply,
                                              : refused(Reason::kInvalid, error_in(last)->text));
   }
   if (slot_number_ == session.first_) slot.said = session.context().reply_buffers.take();
-  RespWriter out(slot.said, session.version_);
+  RespWriter out = session.writer(slot.said);
   bool is_closed = false;  // the client gets the earlier replies of the slot
   for (std::size_t at = 0; at < results.size(); ++at) {
     const std::size_t from = slot.said.size();
     const Reply* failure = results[at].failure.get();
     is_closed = is_closed || (failure != nullptr && session.fails_over(*failure, slot_number_ + 1));
+    session.context().resp_stats.count_lookups(results[at].value);
     if (!is_closed) write_reply(session, out, commands_[at], results[at]);
     session.account().end_request(commands_[at].charge, slot.said.size() - from);
   }

@@ -11,6 +11,8 @@
 namespace capstan::net {
 
 // `within`: the type of the collection, '\0' for the keys. The cursors outlive the answer.
-Planned plan_scan(const RespArgs& args, char within, RespCursors& cursors, Database database);
+// `has_positions` selects the cursors of cluster version 5 (datatypes/scan_commands.h).
+Planned plan_scan(const RespArgs& args, char within, RespCursors& cursors, Database database,
+                  bool has_positions);
 
 }  // namespace capstan::net

@@ -208,6 +208,7 @@ std::size_t RespSession::run_some(std::span<const RespRequest> requests) {
     return 0;
   }
   last_command_ = command;
+  context().resp_stats.sample_rate(context().now, context().counts.resp_requests);
   const bool may_batch = command != nullptr && command->borrowed && !in_multi() && !listener_ &&
                          database_error() == nullptr && !wants_key_misses(broker());
   if (may_batch) {
@@ -220,6 +221,9 @@ std::size_t RespSession::run_some(std::span<const RespRequest> requests) {
   const bool reads = command != nullptr && command->kind == Kind::kRead, is_first = asked_ == 0;
   round_.on_request(reads);
   run(command, args);
+  if (command != nullptr && command->fits(args.size())) {
+    begin_timing(*command, args.size() > 1 ? args[1] : ByteView());
+  }
   if (may_batch && reads && is_first && asked_ == 1 && sequencing_ == Sequencing::kWithinKind &&
       Batch::are_reads(requests.subspan(1)) && context().handler.batches_cp_reads()) {
     round_.open(next_slot() - 1, context().now);
@@ -244,11 +248,13 @@ bool RespSession::may_start(const RespCommand* command, const RespArgs& args) {
 RespRequest::Found RespSession::read_ahead(ByteView bytes, std::size_t& count) {
   std::array<ByteView, Memtable::kExpectedMax> keys;
   std::size_t named = 0;
-  const std::size_t total_max = command_bytes_max();
+  const ClusterVersion active = context().handler.cluster_version();
+  const std::size_t total_max = input_limits().ordered_bytes(active);
+  const std::size_t argument_max = input_limits().argument_bytes(active);
   RespRequest::Found found = RespRequest::Found::kRequest;
   for (count = 0; count < keys.size(); ++count) {
     if (count == requests_.size()) requests_.emplace_back();
-    found = requests_[count].read(bytes, context().options.request_bytes_max, total_max);
+    found = requests_[count].read(bytes, argument_max, total_max);
     if (found != RespRequest::Found::kRequest) break;
     bytes.remove_prefix(requests_[count].size());
     if (requests_[count].args().size() > 1) keys[named++] = requests_[count].args()[1];
@@ -396,10 +402,17 @@ void RespSession::start(Kind kind, Request&& request) {
   send(first_ + pipe_.size() - 1, std::move(request));
 }
 
+// In AP mode, WATCH has a comparison too.
+bool RespSession::watches_ap_key(const RequestBody& body) const {
+  const auto* txn = std::get_if<TxnRequest>(&body);
+  return txn != nullptr && !txn->compare.empty() &&
+         context().handler.mode_of(txn->compare.front().range.key) == Mode::kAp;
+}
+
 void RespSession::send(std::uint64_t number, Request&& request) {
   Slot& slot = pipe_[number - first_];
   slot.writes = is_write(request.body);
-  const bool watches = slot.steps && slot.steps->watches;
+  const bool watches = slot.steps && slot.steps->watches && !watches_ap_key(request.body);
   request.consistency = watches ? kLinearizableReads.or_else(consistency_) : consistency_;
   if (epoch_ && names_keys(request.body)) request.epoch = epoch_;
   // An Answer stores a closure of this size without an allocation.
@@ -426,6 +439,8 @@ void RespSession::answer(std::uint64_t number, Reply& reply) {
   const bool writes = slot.writes;
   std::optional<std::string> error;
   if (writes) error = command_error(reply);
+  if (const auto* txn = std::get_if<TxnResult>(&reply.body))
+    context().resp_stats.count_lookups(*txn);
   const bool continues = slot.steps && slot.steps->next && is_good(reply);
   if (std::optional<RequestBody> more = continues ? slot.steps->next(reply) : std::nullopt) {
     context().later([weak = weak_from_this(), number, more = *std::move(more)]() mutable {
@@ -452,7 +467,7 @@ void RespSession::write_reply(std::size_t index, Reply& reply) {
     if (previous.ready && previous.said.size() < kJoinedBytes) slot.said.swap(previous.said);
   }
   const std::size_t from = slot.said.size();
-  RespWriter out(slot.said, version_);
+  RespWriter out = writer(slot.said);
   --asked_;
   if (!is_good(reply)) {
     const bool watches_ap = reply.reason == Reason::kNotInAp && slot.steps && slot.steps->watches;
@@ -480,11 +495,12 @@ void RespSession::write_long_reply(std::uint64_t number, ReplyBody&& body) {
     self->finish(waiting);
   };
   Slot& slot = pipe_[number - first_];
-  auto encode = [deliver, version = version_, say_plan = std::exchange(slot.say_plan, nullptr),
+  auto encode = [deliver, version = version_, stats = &context().resp_stats,
+                 say_plan = std::exchange(slot.say_plan, nullptr),
                  steps = std::move(slot.steps)](Reply& result) mutable {
     std::string text;
     text.reserve(result_bytes(result.body) / 8 * 9);  // growth would copy the text in one step
-    RespWriter out(text, version);
+    RespWriter out(text, version, stats);
     TxnResult single;
     say_plan ? say_plan(out, as_txn(result.body, single)) : steps->say(out, result);
     return [deliver, text = std::move(text)](Reply&) mutable { deliver(std::move(text)); };
@@ -527,6 +543,7 @@ void RespSession::give(std::string& out, std::size_t end) {
     pipe_.pop_front();
     ++first_;
   }
+  timings_.end_before(first_, context().now);
 }
 
 void RespSession::shut() {
@@ -669,7 +686,7 @@ void RespSession::unblock_with(DataResult&& result) {
 
 void RespSession::unblock(const std::function<void(RespWriter&)>& write) {
   Slot& slot = pipe_[blocked_slot_ - first_];
-  RespWriter out(slot.said, version_);
+  RespWriter out = writer(slot.said);
   write(out);
   blocked_.reset();
   account().end_request(slot.charge, slot.said.size());

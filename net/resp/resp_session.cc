@@ -9,9 +9,11 @@
 #include "core/util/limits.h"
 #include "datatypes/script_call.h"
 #include "engine/auth.h"
+#include "engine/watch_token.h"
 #include "net/resp/resp_about.h"
 #include "net/resp/resp_absent.h"
 #include "net/resp/resp_flush.h"
+#include "net/resp/resp_info.h"
 #include "net/resp/resp_scan.h"
 #include "net/resp/resp_server.h"
 #include "net/service/reply_text.h"
@@ -262,7 +264,11 @@ void RespSession::run_plan(RespPlan&& plan, Kind kind, bool standalone) {
     };
   }
   plan.ask.in_order = true;
-  start(kind, {.body = body_of(std::move(plan.ask)), .request_id = {}, .caller = caller(token_)});
+  RequestBody body = body_of(std::move(plan.ask));
+  if (auto* put = std::get_if<PutRequest>(&body)) {
+    put->from_redis = context().handler.cluster_version() >= ClusterVersion::k5;
+  }
+  start(kind, {.body = std::move(body), .request_id = {}, .caller = caller(token_)});
 }
 
 // ---- Transactions -------------------------------------------------------------------------------
@@ -338,8 +344,17 @@ void RespSession::watch(const RespArgs& args) {
     range.keys_only = true;
     all.success.push_back({std::move(range)});
   }
-  Say write = [this, keys = std::move(keys)](RespWriter& out, Reply& reply) {
-    if (reply.mode == Mode::kAp) return out.error(kWatchNeedsCp);
+  // An AP replica refuses this comparison unless it decides conditions. It always holds.
+  const bool is_in_ap = !uses_version_1() && context().handler.mode_of(keys.front()) == Mode::kAp;
+  if (is_in_ap) {
+    all.compare.push_back(
+        {CompareResult::kNotEqual, CompareTarget::kLastChange, {keys.front(), {}}, 0, {}});
+  }
+  Say write = [this, is_in_ap, keys = std::move(keys)](RespWriter& out, Reply& reply) {
+    if ((reply.mode == Mode::kAp) != is_in_ap) {
+      return out.error(uses_version_1() ? kWatchNeedsCp
+                                        : "TRYAGAIN the keyspace has switched mode. Repeat WATCH");
+    }
     std::vector<Compare> compares;
     const auto& txn = std::get<TxnResult>(reply.body);
     for (std::size_t i = 0; i < keys.size(); ++i) {
@@ -353,6 +368,10 @@ void RespSession::watch(const RespArgs& args) {
         unchanged.target = CompareTarget::kLastChange;
         unchanged.result = CompareResult::kLess;
         unchanged.number = static_cast<std::int64_t>(reply.header.revision.value) + 1;
+      }
+      if (is_in_ap) {
+        const auto& found = std::get<RangeResult>(txn.responses.at(i).result);
+        unchanged.value = watch_token(reply.epoch, found.count > 0 || found.holds_collection);
       }
     }
     transaction_.finish_watch(std::move(compares));
@@ -440,7 +459,8 @@ void RespSession::flush(const RespArgs& args, bool all_databases) {
 }
 
 void RespSession::scan(const RespArgs& args, char type) {
-  Planned plan = plan_scan(args, type, context().resp_cursors, database());
+  Planned plan = plan_scan(args, type, context().resp_cursors, database(),
+                           context().handler.cluster_version() >= ClusterVersion::k5);
   if (!plan) return fail(args, plan.error());
   in_multi() ? queue(*std::move(plan), Kind::kRead, args) : run_plan(*std::move(plan), Kind::kRead);
 }
@@ -478,13 +498,13 @@ void RespSession::dbsize(const RespArgs& args) {
 void RespSession::info(const RespArgs& args) {
   const auto write = [this, sections = std::vector<std::string>(args.begin() + 1, args.end())](
                          RespWriter& out, const StatusResult& status) {
-    say_info(out, sections, status, context());
+    say_info(out, sections, status, context(), database());
   };
   if (!in_multi()) {
     ask(Kind::kRead, StatusRequest{.needs_login = true},
         [write](RespWriter& out, Reply& reply) { write(out, *status_in(reply.body)); });
   } else if (TransactionStatus* status = transaction_status()) {
-    constexpr std::size_t kInfoBytesMax = 4096;
+    constexpr std::size_t kInfoBytesMax = 32 << 10;
     transaction_.reserve_reply(kInfoBytesMax);
     queue(status->plan_info(write), Kind::kRead, args);
   }
@@ -502,7 +522,9 @@ void RespSession::capstan(const RespArgs& args) {
     if (auto error = database().translate(key)) return say_error(error->text);
     RespArgs stored = args;
     stored.back() = key;
-    return question(explains ? ask_to_explain(stored) : ask_for_keyspace(stored));
+    if (explains) return question(ask_to_explain(stored));
+    const KeyspaceOptions options = context().handler.keyspace_of(key).options;
+    return question(ask_for_keyspace(stored, options.conditions == ConditionRule::kLocal));
   }
   if (is_word(args[1], "consistency")) return set_or_show_consistency(args);
   if (is_word(args[1], "epoch")) {

@@ -26,6 +26,7 @@
 #include "net/resp/resp_listener.h"
 #include "net/resp/resp_read_round.h"
 #include "net/resp/resp_text.h"
+#include "net/resp/resp_timings.h"
 #include "net/resp/resp_transaction.h"
 #include "net/resp/resp_waits.h"
 #include "net/service/session.h"
@@ -66,7 +67,8 @@ class RespSession final : public Session,
   static constexpr std::uint64_t kNoEndSlot = UINT64_MAX;
   static constexpr std::string_view kWatchNeedsCp =
       "ERR refused: WATCH requires CP mode. In AP mode another replica could accept a "
-      "conflicting write concurrently. MULTI without WATCH is supported";
+      "conflicting write concurrently. MULTI without WATCH is supported. --conditions=local lets "
+      "each replica decide";
 
   using Kind = RespCommand::Kind;
   using Say = std::move_only_function<void(RespWriter&, Reply&)>;
@@ -74,7 +76,7 @@ class RespSession final : public Session,
   struct Steps {
     Say say;
     Next next;
-    bool watches = false;  // WATCH or its EXEC, whose reads are always linearizable
+    bool watches = false;  // WATCH or its EXEC, whose CP reads are always linearizable
     RespTransaction::Detach detach = {};
     std::size_t bytes = 0;  // that `say` holds, beside the request
   };
@@ -116,12 +118,20 @@ class RespSession final : public Session,
   void run_plan(RespPlan&& plan, Kind kind, bool standalone = false);
   bool uses_version_1() const { return context().handler.cluster_version() < ClusterVersion::k2; }
   bool in_multi() const { return transaction_.is_open(); }
+  InputLimits input_limits() const {
+    return {.request_bytes = context().options.request_bytes_max,
+            .bulk_bytes = context().options.bulk_bytes_max};
+  }
   // The size limit of a command or a transaction.
   std::size_t command_bytes_max() const {
-    const InputLimits limits{.request_bytes = context().options.request_bytes_max,
-                             .bulk_bytes = context().options.bulk_bytes_max};
-    return limits.ordered_bytes(context().handler.cluster_version());
+    return input_limits().ordered_bytes(context().handler.cluster_version());
   }
+  RespWriter writer(std::string& out) { return {out, version_, &context().resp_stats}; }
+  // The command has its slot.
+  void begin_timing(const RespCommand& command, ByteView argument = {}) {
+    timings_.begin(command, argument, std::max<std::uint64_t>(next_slot(), 1) - 1, context().now);
+  }
+  bool watches_ap_key(const RequestBody& body) const;
   // That of the next command. In a transaction, it follows the queued SELECT commands.
   std::size_t selected() const { return transaction_.database().value_or(database_); }
   Database database() const {
@@ -183,7 +193,7 @@ class RespSession final : public Session,
   template <class Write>
   void say(Write write) {
     Slot& slot = pipe_.emplace_back();
-    RespWriter out(slot.said, version_);
+    RespWriter out = writer(slot.said);
     write(out);
     if (const std::size_t most = context().options.reply_bytes_max; slot.said.size() > most) {
       std::string().swap(slot.said);
@@ -297,6 +307,7 @@ class RespSession final : public Session,
   std::size_t reads_behind_write_ = 0;  // since the last write; they count as writes above
   std::size_t unpaced_bytes_ = 0;  // the most that such reads can return, since asked_ was 0
   ReadRound round_;
+  CommandTimings timings_{context().resp_stats};
 
   int version_ = 2;
   std::string name_, token_, library_, library_version_;

@@ -23,6 +23,10 @@ bool RespSession::may_publish() {
 
 // In a transaction, the message is sent when EXEC has succeeded.
 void RespSession::publish(const RespArgs& args) {
+  if (const std::size_t limit = context().options.request_bytes_max; args[2].size() > limit) {
+    return reject("ERR refused: the message exceeds the limit of " + std::to_string(limit) +
+                  " bytes (--max-request-bytes)");
+  }
   if (auto refusal = check_publish(context().handler, caller(token_), args[1])) {
     return refuse(*std::move(refusal));
   }
@@ -46,7 +50,8 @@ void RespSession::describe_channels(const RespArgs& args) {
 void RespSession::config(const RespArgs& args) {
   if (args.size() != 4 || !is_word(args[1], "set") || !is_word(args[2], "notify-keyspace-events")) {
     return describe(args, [this](RespWriter& out, const RespArgs& words) {
-      say_config(out, words, notify_mask());
+      say_config(out, words, notify_mask(),
+                 context().handler.keyspace_of(database().prefix()).options);
     });
   }
   if (auto refusal = login_refusal()) return refuse(*std::move(refusal));
@@ -89,18 +94,20 @@ void RespSession::listen(const RespArgs& args, bool begins) {
     }
   }
   if (!listener_) {
-    listener_.emplace(broker(), *this, [this] {
+    listener_.emplace(broker(), *this, [this](bool skips_databases) {
       const auto ready = [weak = weak_from_this()] {
         if (const auto self = weak.lock()) self->wake();
       };
-      return context().handler.watch(
-          {.ready = ready, .caller = caller(token_), .key_events = true});
+      return context().handler.watch({.ready = ready,
+                                      .caller = caller(token_),
+                                      .key_events = true,
+                                      .skips_databases = skips_databases});
     });
   }
   RespListener& listener = *listener_;
   Slot& slot = slot_to_append();
   const std::size_t from = slot.said.size();
-  RespWriter out(slot.said, version_);
+  RespWriter out = writer(slot.said);
   if (!begins) {
     listener.unsubscribe(args, out);
   } else if (const auto error = listener.subscribe(args, out)) {

@@ -155,7 +155,8 @@ RespRequest::Found RespRequest::read_array(ByteView bytes, std::size_t bytes_max
     if (sized == Number::kMissing) return Found::kNothing;
     if (sized == Number::kBad || size < 0) return fail("invalid bulk length");
     if (size > static_cast<std::int64_t>(bytes_max)) {
-      std::string why = "invalid bulk length; the limit is " + std::to_string(bytes_max) + " bytes";
+      std::string why = "invalid bulk length; the limit is " + std::to_string(bytes_max) +
+                        " bytes (--max-request-bytes)";
       return size > kRedisBulkBytesMax ? fail(std::move(why))
                                        : too_large(std::move(why), header, count - i);
     }
@@ -216,6 +217,7 @@ void RespWriter::simple(ByteView text) {
 }
 
 void RespWriter::error(ByteView text) {
+  if (stats_ != nullptr) stats_->count_error(text);
   out_ += '-';
   const std::size_t from = out_.size();
   out_ += text;

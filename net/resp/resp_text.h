@@ -14,6 +14,7 @@
 #include "core/util/limits.h"
 #include "core/util/types.h"
 #include "datatypes/glob.h"
+#include "net/service/resp_stats.h"
 
 namespace capstan::net {
 
@@ -72,7 +73,14 @@ class RespRequest {
 // Appends replies in the protocol's version 2 or 3.
 class RespWriter {
  public:
-  RespWriter(std::string& out, int version) : out_(out), version_(version) {}
+  // `stats` is null unless the replies go to a client.
+  RespWriter(std::string& out, int version, RespStats* stats = nullptr)
+      : out_(out), version_(version), stats_(stats) {}
+
+  // The command has looked for keys to read.
+  void count_lookup(bool found) {
+    if (stats_ != nullptr) ++(found ? stats_->hits : stats_->misses);
+  }
 
   void simple(ByteView text);  // on one line
   void error(ByteView text);   // begins with a word in capitals; line ends become spaces
@@ -100,6 +108,7 @@ class RespWriter {
   void head(char type, std::int64_t count);
   std::string& out_;
   const int version_;
+  RespStats* const stats_;
   bool over_limit_ = false;
 };
 

@@ -91,16 +91,20 @@ std::expected<RespQuestion, std::string> ask_to_explain(const RespArgs& args) {
       }};
 }
 
-std::expected<RespQuestion, std::string> ask_for_keyspace(const RespArgs& args) {
+std::expected<RespQuestion, std::string> ask_for_keyspace(const RespArgs& args,
+                                                          bool decides_locally) {
   if (args.size() != 3) return resp_error("ERR syntax error");
-  auto say = [key = std::string(args[2])](RespWriter& out, Reply& reply) {
+  auto say = [key = std::string(args[2]), decides_locally](RespWriter& out, Reply& reply) {
     KeyspaceRules rules;
     for (const KeyspaceRule& rule : std::get<KeyspacesResult>(reply.body).rules) rules.set(rule);
     const KeyspaceRule& rule = rules.of(key);
-    say_fields(out, {{"prefix", rule.prefix},
-                     {"mode", std::string(to_text(rule.mode))},
-                     {"merge", std::string(to_text(rule.merge))},
-                     {"epoch", std::to_string(rule.epoch.value)}});
+    std::vector<std::pair<std::string_view, std::string>> fields{
+        {"prefix", rule.prefix},
+        {"mode", std::string(to_text(rule.mode))},
+        {"merge", std::string(to_text(rule.merge))},
+        {"epoch", std::to_string(rule.epoch.value)}};
+    if (decides_locally) fields.emplace_back("conditions", to_text(ConditionRule::kLocal));
+    say_fields(out, fields);
   };
   return RespQuestion{KeyspaceRequest{}, std::move(say)};
 }

@@ -23,7 +23,8 @@ std::expected<RespQuestion, std::string> ask_to_wait(const RespArgs& args, int m
 // CAPSTAN TOKEN, CAPSTAN AFTER token [ms], CAPSTAN MAXAGE ms [ms].
 std::expected<RespQuestion, std::string> ask_of_session(const RespArgs& args);
 // CAPSTAN KEYSPACE key: the rule it falls under.
-std::expected<RespQuestion, std::string> ask_for_keyspace(const RespArgs& args);
+std::expected<RespQuestion, std::string> ask_for_keyspace(const RespArgs& args,
+                                                          bool decides_locally);
 // CAPSTAN EXPLAIN key: what this node holds of it, and which of its writes have lost.
 std::expected<RespQuestion, std::string> ask_to_explain(const RespArgs& args);
 

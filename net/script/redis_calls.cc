@@ -24,10 +24,13 @@ std::optional<std::string> blocking_error(const RespCommand& command, const Resp
 }
 
 // The fields of INFO that are equal on all members.
-std::string constant_info(const RespArgs& args) {
-  constexpr std::pair<ByteView, ByteView> kSections[] = {
+std::string constant_info(const RespArgs& args, const KeyspaceOptions& keyspace) {
+  const std::string memory = "# Memory\r\nmaxmemory:" + std::to_string(keyspace.quota_bytes()) +
+                             "\r\nmaxmemory_policy:" + std::string(to_text(keyspace.policy())) +
+                             "\r\n";
+  const std::pair<ByteView, ByteView> sections[] = {
       {"server", "# Server\r\nredis_version:7.0.15\r\nredis_mode:standalone\r\n"},
-      {"memory", "# Memory\r\nmaxmemory:0\r\nmaxmemory_policy:noeviction\r\n"},
+      {"memory", memory},
       {"persistence", "# Persistence\r\nloading:0\r\naof_enabled:1\r\n"},
       {"replication", "# Replication\r\nrole:master\r\nconnected_slaves:0\r\n"},
       {"cluster", "# Cluster\r\ncluster_enabled:0\r\n"}};
@@ -37,7 +40,7 @@ std::string constant_info(const RespArgs& args) {
   const bool all =
       args.size() == 1 || asks_for("all") || asks_for("default") || asks_for("everything");
   std::string text;
-  for (const auto& [name, fields] : kSections) {
+  for (const auto& [name, fields] : sections) {
     if (all || asks_for(name)) text.append(text.empty() ? "" : "\r\n").append(fields);
   }
   return text;
@@ -56,8 +59,16 @@ ByteView RedisCalls::run(const RespArgs& args) {
   return reply_;
 }
 
+// The script of an older log entry must not know the commands of a later version.
+const RespCommand* RedisCalls::find_command(ByteView name) const {
+  const RespCommand* command = database_.find_command(name);
+  const bool is_new = command != nullptr && command->same_as != nullptr &&
+                      command->same_as->since >= ClusterVersion::k5;
+  return is_new && !host_.version_5() ? nullptr : command;
+}
+
 std::optional<bool> RedisCalls::is_permitted(const RespArgs& args) const {
-  const RespCommand* command = args.empty() ? nullptr : database_.find_command(args[0]);
+  const RespCommand* command = args.empty() ? nullptr : find_command(args[0]);
   if (command == nullptr || !command->fits(args.size())) return std::nullopt;
   if (command->name.ends_with("publish")) return !host_.publish_error(args[1]);
   if (command->plan == nullptr)
@@ -70,7 +81,7 @@ void RedisCalls::dispatch(const RespArgs& args, RespWriter& out) {
   if (args.empty()) {
     return out.error("ERR Please specify at least one argument for this redis lib call");
   }
-  const RespCommand* command = database_.find_command(args[0]);
+  const RespCommand* command = find_command(args[0]);
   if (command == nullptr) return out.error("ERR Unknown Redis command called from script");
   if (!command->fits(args.size())) {
     return out.error("ERR Wrong number of args calling Redis command from script");
@@ -87,7 +98,9 @@ void RedisCalls::dispatch(const RespArgs& args, RespWriter& out) {
   if (name == "select" && database_.number()) return database_.select(args[1], out);
   if (name == "select" && args[1] == "0") return out.simple("OK");
   if (name == "dbsize" && host_.version_4()) return count_keys(out);
-  if (name == "info" && host_.version_4()) return out.bulk(constant_info(args));
+  if (name == "info" && host_.version_4()) {
+    return out.bulk(constant_info(args, host_.keyspace().options));
+  }
   if (name == "pubsub" && host_.version_4()) return describe_channels(args, out);
   if (name != "time") return out.error(kNotAllowed);
   out.array(2);
@@ -141,7 +154,7 @@ void RedisCalls::run_plan(const RespCommand& command, const RespArgs& args, Resp
 }
 
 void RedisCalls::scan(const RespArgs& args, char type, RespWriter& out) {
-  Planned plan = plan_scan(args, type, cursors_, database_);
+  Planned plan = plan_scan(args, type, cursors_, database_, host_.version_5());
   if (!plan) return fail(plan.error(), out);
   execute(*plan, out);
 }

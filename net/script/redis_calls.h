@@ -31,6 +31,7 @@ class RedisCalls {
   ByteView run(const RespArgs& args);
   // Whether the caller has the permissions for a command. Nullopt: it is not a valid command.
   std::optional<bool> is_permitted(const RespArgs& args) const;
+  bool version_5() const { return host_.version_5(); }
   bool aborted() const { return host_.aborted(); }
   // Channels and payloads in turn. The client's node publishes them after the commit.
   std::vector<DataResult> take_messages() { return std::move(messages_); }
@@ -38,6 +39,7 @@ class RedisCalls {
   int protocol = 2;  // of the replies
 
  private:
+  const RespCommand* find_command(ByteView name) const;
   void dispatch(const RespArgs& args, RespWriter& out);
   void fail(const PlanError& error, RespWriter& out);
   void run_data_command(const DataCommand& command, const RespArgs& args, RespWriter& out);

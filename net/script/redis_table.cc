@@ -98,6 +98,8 @@ int call_command(lua_State* lua) {
   if (std::ssize(args) == lua_gettop(lua)) reply = sandbox.redis->run(args);
   if (sandbox.redis->aborted()) return sandbox.stop("");  // the budget has the reason
   const bool failed = reply.starts_with('-');
+  // The arguments can fill the stack, and the command has been applied by now.
+  if (sandbox.redis->version_5()) lua_settop(lua, 0);
   push_reply(lua, reply);
   return kRaises && failed ? lua_error(lua) : 1;
 }

@@ -133,6 +133,12 @@ class Handler {
   // True if that has lasted longer than an election.
   virtual bool has_lost_quorum() const { return false; }
   virtual Mode mode_of(ByteView /*key*/) const { return Mode::kCp; }
+  // The settings that apply to a key, with the node's defaults, and the size of its keyspace.
+  struct KeyspaceState {
+    KeyspaceOptions options = {};
+    std::uint64_t used_bytes = 0;
+  };
+  virtual KeyspaceState keyspace_of(ByteView /*key*/) const { return {}; }
   // Whether run_batch() uses CommandBatch::confirmed_at().
   virtual bool batches_cp_reads() const { return false; }
   // Whether a read of the key can use Request::follows_write.

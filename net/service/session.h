@@ -23,6 +23,7 @@
 #include "net/service/reply_buffers.h"
 #include "net/service/reply_jobs.h"
 #include "net/service/resp_cursors.h"
+#include "net/service/resp_stats.h"
 
 namespace capstan::net {
 
@@ -39,6 +40,8 @@ struct DoorContext {
   DoorCounts counts;
   Micros now = 0;  // monotonic, of this turn
   RespCursors resp_cursors = {};
+  RespStats resp_stats = {};
+  std::uint64_t tcp_port = 0;  // of the first listener; 0 if it has none
   // Runs what it is given in a turn to come: others have theirs before.
   std::function<void(std::move_only_function<void()>)> later = [](auto task) { task(); };
   ClientBudget budget{options.memory_bytes_max};

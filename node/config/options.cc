@@ -50,6 +50,18 @@ constexpr Option kOptions[] = {
      "keyspace switch-mode", false, kAnyCase},
     {"scripts", kText, "RULE", "", "", "what scripts may do in AP mode: read (default) or write",
      "keyspace", false, kAnyCase},
+    {"conditions", kText, "RULE", "", "",
+     "NX, XX, GT, LT, WATCH and writing scripts in AP mode: refuse (default), or local to let each "
+     "replica decide",
+     "serve keyspace switch-mode", false, kAnyCase},
+    {"database", kNumber, "N", "", "", "select the Redis database N, instead of a PREFIX",
+     "keyspace switch-mode"},
+    {"quota", kBytes, "BYTES", "", "", "the most live data of the keyspace; 0 removes the quota",
+     "keyspace switch-mode"},
+    {"eviction", kText, "POLICY", "", "",
+     "what happens at --quota: noeviction (default), allkeys-lru, allkeys-lfu, allkeys-random, "
+     "volatile-lru, volatile-lfu, volatile-random or volatile-ttl",
+     "keyspace switch-mode", false, kAnyCase},
     {"types", kText, "TYPE,...", "", "",
      "create: allowed types among string, number, hash, set, zset, json, hyperloglog, register, "
      "list, stream (default: all)",
@@ -103,6 +115,9 @@ constexpr Option kOptions[] = {
     {"auto-compaction-retention", kText, "TIME|N", "0", "",
      "CP history to keep: a duration (a bare number is hours) or a revision count; 0 keeps all",
      "serve", true},
+    {"redis-history-retention", kDuration, "TIME", "10s", "s",
+     "CP history to keep of keys that only Redis clients write; 0 keeps it until a compaction",
+     "serve"},
     {"quota-backend-bytes", kBytes, "BYTES", "0", "",
      "reject CP puts above this data size; 0 disables", "serve", true},
     {"quota-ap-bytes", kBytes, "BYTES", "0", "",

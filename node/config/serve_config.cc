@@ -120,6 +120,17 @@ Checked<void> read_numbers(const Parsed& parsed, ServeConfig& config) {
   if (parsed.has("free-bytes-min")) {
     config.free_bytes_min = static_cast<std::uint64_t>(parsed.number("free-bytes-min"));
   }
+  config.redis_history_retention = parsed.micros("redis-history-retention");
+  if (config.redis_history_retention != 0 && config.redis_history_retention < kSecond) {
+    return std::unexpected(parsed.invalid("redis-history-retention", "at least 1s, or 0"));
+  }
+  if (parsed.has("conditions")) {
+    const auto* word = std::ranges::find(kConditionWords, parsed.text("conditions"));
+    if (word == kConditionWords.end()) {
+      return std::unexpected(parsed.invalid("conditions", "refuse or local"));
+    }
+    config.conditions = static_cast<ConditionRule>(word - kConditionWords.begin());
+  }
   config.quota_bytes = static_cast<std::uint64_t>(parsed.number("quota-backend-bytes"));
   if (config.quota_bytes > 0 && config.mode == Mode::kAp) {
     config.notes.push_back(

@@ -70,6 +70,8 @@ struct ServeConfig {
   Micros scrub_interval = 3600 * kSecond;       // 0: never
   std::optional<std::uint64_t> free_bytes_min;  // empty: the default floor
   CompactionRule auto_compaction;
+  Micros redis_history_retention = EngineConfig().redis_history_retention;
+  ConditionRule conditions = ConditionRule::kRefuse;
   std::uint64_t quota_bytes = 0;      // 0: none
   std::uint64_t ap_quota_bytes = 0;   // for each AP store; 0: none
   RequestLimits request_limits = {};

@@ -4,6 +4,7 @@
 #include <iterator>
 #include <map>
 #include <memory>
+#include <span>
 #include <string>
 #include <utility>
 #include <vector>
@@ -12,17 +13,22 @@
 #include "core/api/key_range.h"
 #include "datatypes/data_elements.h"
 #include "datatypes/request_budget.h"
+#include "datatypes/scan_commands.h"
 #include "engine/router.h"
 
 namespace capstan::node {
 namespace {
 
-// Null: it is something else, or more than that.
-const DataRequest* list_in(const RequestBody& body) {
+// Null unless the request consists of listings of keys.
+const TxnRequest* listings_in(const RequestBody& body) {
+  const auto is_listing = [](const RequestOp& op) {
+    const auto* data = std::get_if<DataRequest>(&op.op);
+    return data != nullptr && (data->args.front() == "list" || data->args.front() == "scan.keys");
+  };
   const auto* txn = std::get_if<TxnRequest>(&body);
-  if (txn == nullptr || !txn->compare.empty() || txn->success.size() != 1) return nullptr;
-  const auto* data = std::get_if<DataRequest>(&txn->success.front().op);
-  return data != nullptr && data->args.front() == "list" ? data : nullptr;
+  const bool is_suitable = txn != nullptr && txn->compare.empty() && txn->success.size() <= 2 &&
+                           std::ranges::all_of(txn->success, is_listing);
+  return is_suitable ? txn : nullptr;
 }
 
 // What is asked for, of some of its keys.
@@ -34,7 +40,9 @@ RequestOp part_of(const RangeRequest& whole, KeyRange keys) {
   return {std::move(one)};
 }
 RequestOp part_of(const DataRequest& list, KeyRange keys) {
-  return {DataRequest{{"list", std::move(keys.key), std::move(keys.end), list.args[3]}}};
+  DataRequest part{{list.args[0], std::move(keys.key), std::move(keys.end), list.args[3]}};
+  if (list.args[0] == "scan.keys") part.args.push_back(list.args[4]);
+  return {std::move(part)};
 }
 
 using Responses = std::vector<ResponseOp>;  // in the order of their keys
@@ -58,7 +66,8 @@ ReplyBody joined(const RangeRequest& whole, Responses parts) {
   }
   return all;
 }
-ReplyBody joined(const DataRequest& list, Responses parts) {
+DataResult joined(const DataRequest& list, std::span<ResponseOp> parts) {
+  if (list.args[0] == "scan.keys") return joined_scan_pages(parts);
   std::vector<DataResult> all;  // keys and their types, in turns
   for (ResponseOp& response : parts) {
     auto& part = std::get<DataResult>(response.result);
@@ -66,7 +75,41 @@ ReplyBody joined(const DataRequest& list, Responses parts) {
   }
   const auto most = static_cast<std::size_t>(data::integer(list.args[3]).value_or(0));
   if (all.size() / 2 > most) all.resize(2 * most);
-  return TxnResult{true, {{DataResult{std::move(all)}, {}}}};
+  return {std::move(all)};
+}
+
+// The operations of a read, each within one group, and the function that joins their results.
+struct SplitRead {
+  std::vector<std::pair<GroupId, RequestOp>> parts;
+  std::function<ReplyBody(Responses)> join;
+
+  // Returns the number of parts.
+  std::size_t add(const KeyspaceRules& rules, const auto& whole, const KeyRange& keys) {
+    const std::vector<RangePart> cut = parts_of(rules, keys);
+    for (const RangePart& part : cut) {
+      parts.emplace_back(part.rule->group(), part_of(whole, part.range));
+    }
+    return cut.size();
+  }
+};
+
+SplitRead split_listings(const KeyspaceRules& rules, const TxnRequest& txn) {
+  SplitRead read;
+  std::vector<std::pair<DataRequest, std::size_t>> listings;  // and their numbers of parts
+  for (const RequestOp& op : txn.success) {
+    const auto& list = std::get<DataRequest>(op.op);
+    listings.emplace_back(list, read.add(rules, list, listed_range(list)));
+  }
+  read.join = [listings = std::move(listings)](Responses found) {
+    TxnResult all{true, {}};
+    std::span<ResponseOp> rest(found);
+    for (const auto& [list, parts] : listings) {
+      all.responses.push_back({joined(list, rest.first(parts)), {}});
+      rest = rest.subspan(parts);
+    }
+    return all;
+  };
+  return read;
 }
 
 struct Gathered {
@@ -106,25 +149,23 @@ void answer_gathered(const std::shared_ptr<Gathered>& all, JobQueue& joins) {
   answer();
 }
 
-template <class Whole>
-void read_parts(const KeyspaceRules& rules, const Whole& whole, const KeyRange& keys,
-                const Request& request, Answer answer, const Submit& submit,
+void read_parts(SplitRead read, const Request& request, Answer answer, const Submit& submit,
                 JobQueue& joins, const RequestLimits& limits) {
-  const std::vector<RangePart> parts = parts_of(rules, keys);
+  auto& parts = read.parts;
   struct Asked {
     TxnRequest txn;
     std::vector<std::size_t> places;
   };
   std::map<GroupId, Asked> groups;
   for (std::size_t i = 0; i < parts.size(); ++i) {
-    Asked& asked = groups[parts[i].rule->group()];
+    Asked& asked = groups[parts[i].first];
     asked.txn.in_order = true;
-    asked.txn.success.push_back(part_of(whole, parts[i].range));
+    asked.txn.success.push_back(std::move(parts[i].second));
     asked.places.push_back(i);
   }
   const auto all = std::make_shared<Gathered>(
-      [whole](Responses found) { return joined(whole, std::move(found)); }, std::move(answer),
-      Responses(parts.size()), groups.size(), RequestBudget(limits));
+      std::move(read.join), std::move(answer), Responses(parts.size()),
+      groups.size(), RequestBudget(limits));
   for (auto& [group, asked] : groups) {
     Request one;
     one.body = std::move(asked.txn);
@@ -142,13 +183,13 @@ void read_parts(const KeyspaceRules& rules, const Whole& whole, const KeyRange& 
 }  // namespace
 
 bool can_cross(const RequestBody& body) {
-  return std::holds_alternative<RangeRequest>(body) || list_in(body) != nullptr;
+  return std::holds_alternative<RangeRequest>(body) || listings_in(body) != nullptr;
 }
 
 void read_across(const KeyspaceRules& rules, Request&& request, Answer answer, const Submit& submit,
                  JobQueue& joins, const RequestLimits& limits) {
-  if (const DataRequest* list = list_in(request.body)) {
-    return read_parts(rules, *list, listed_range(*list), request, std::move(answer), submit, joins,
+  if (const TxnRequest* listings = listings_in(request.body)) {
+    return read_parts(split_listings(rules, *listings), request, std::move(answer), submit, joins,
                       limits);
   }
   const auto& range = std::get<RangeRequest>(request.body);
@@ -158,7 +199,10 @@ void read_across(const KeyspaceRules& rules, Request&& request, Answer answer, c
                               " because the range spans keyspaces with independent revisions. Read "
                               "each keyspace separately."));
   }
-  read_parts(rules, range, range.range, request, std::move(answer), submit, joins, limits);
+  SplitRead read;
+  read.add(rules, range, range.range);
+  read.join = [range](Responses found) { return joined(range, std::move(found)); };
+  read_parts(std::move(read), request, std::move(answer), submit, joins, limits);
 }
 
 }  // namespace capstan::node

@@ -35,11 +35,17 @@ namespace capstan::node {
 struct LifecycleMessage {
   std::string bytes;
 };
-using PeerMessage = std::variant<cp::Message, ap::Message, LifecycleMessage>;
+// The keys that clients have used on the sender (node/machine/cache/cache_keeper.cc).
+struct AccessMessage {
+  std::string bytes;
+};
+inline constexpr StreamId kAccessStream{{}, StreamKind::kAccesses};
+using PeerMessage = std::variant<cp::Message, ap::Message, LifecycleMessage, AccessMessage>;
 
 inline std::optional<StreamId> stream_of(const PeerMessage& message) {
   if (const auto* raft = std::get_if<cp::Message>(&message)) return cp::stream_of(*raft);
   if (const auto* gossip = std::get_if<ap::Message>(&message)) return ap::stream_of(*gossip);
+  if (std::holds_alternative<AccessMessage>(message)) return kAccessStream;
   return std::nullopt;
 }
 

@@ -32,7 +32,14 @@ void KeyspaceWatches::create(WatchRequest request) {
   }
   KeyRange range = request.range;
   if (range.key.empty()) range.key = std::string(1, '\0');
-  const std::vector<RangePart> parts = parts_of(*rules, range);
+  std::vector<RangePart> parts;
+  for (const KeyRange& watched : watched_ranges(range, options_.skips_databases)) {
+    for (RangePart& part : parts_of(*rules, watched)) {
+      if (parts.empty() || parts.back().rule->group() != part.rule->group()) {
+        parts.push_back(std::move(part));
+      }
+    }
+  }
   const KeyspaceRule& rule = *parts.front().rule;
   if (parts.size() > 1) {
     return refuse("refused: the range spans the keyspaces \"" + rule.prefix + "\" and \"" +

@@ -30,7 +30,8 @@ Machine::Machine(MachineConfig config, std::unique_ptr<Store> store, PeerSender&
     : config_(std::move(config)),
       negotiator_(config_.engine.self, config_.versions),
       groups_(sender, {config_.engine.quota_bytes, config_.ap_quota_bytes}),
-      stores_(stores) {
+      stores_(stores),
+      caches_(config_.engine, groups_, sender, cache_node()) {
   config_.engine.clocks = &clocks_;
   config_.engine.cluster_version = [this] { return config_.versions.active; };
   config_.engine.rules = [this]() -> const KeyspaceRules& { return rules(); };
@@ -52,6 +53,41 @@ Machine::Machine(MachineConfig config, std::unique_ptr<Store> store, PeerSender&
     keyspace_log_ = std::make_unique<KeyspaceLog>(config_.engine, lifecycle(), groups_, *stores_,
                                                   begin_keyspaces);
   }
+}
+
+CacheKeeper::Node Machine::cache_node() {
+  const auto store_of = [this](const KeyspaceRule& rule) -> std::optional<CacheKeeper::Store> {
+    if (rule.mode == Mode::kCp) {
+      if (log()->is_witness()) return std::nullopt;
+      const bool leads = log()->raft().is_leader();
+      return CacheKeeper::Store{used_bytes(rule), leads, leads && !log()->is_reclaiming()};
+    }
+    const ap::Engine* replica = rule.within ? nullptr : group_of(rule);
+    if (replica == nullptr) return std::nullopt;
+    return CacheKeeper::Store{used_bytes(rule), replica->rank() == 0,
+                              replica->ready() && !keyspace_write_refusal()};
+  };
+  const auto peers = [this] {
+    std::vector<MemberId> ids;
+    for (const Member& member : catalog()->members()) {
+      if (member.id != config_.engine.self && !member.witness) ids.push_back(member.id);
+    }
+    return ids;
+  };
+  const auto submit = [this](const KeyspaceRule& rule, Request&& request, Answer answer) {
+    const auto pin =
+        rule.mode == Mode::kAp && !is_own(rule) ? keyspaces_->pin(rule.epoch) : nullptr;
+    engine_of(rule)->submit(std::move(request),
+                            [pin, answer = std::move(answer)](Reply&& reply) mutable {
+                              answer(std::move(reply));
+                            });
+  };
+  return {store_of, peers, submit};
+}
+
+std::uint64_t Machine::used_bytes(const KeyspaceRule& rule) const {
+  const Engine* engine = rule.options.quota_bytes() > 0 ? engine_of(rule) : nullptr;
+  return engine != nullptr ? engine->used_bytes(rule) : 0;
 }
 
 void Machine::start_lifecycle(std::unique_ptr<Store> store, PeerSender& sender) {
@@ -119,6 +155,7 @@ void Machine::tick() {
     if (keyspaces_) handover_.tick(*keyspaces_);
     removals_.tick();
     address_update_.tick();
+    caches_.tick();
   }
   groups_.tick();
   measure_catch_up();
@@ -137,6 +174,7 @@ void Machine::tick() {
 }
 void Machine::end_turn() {
   if (lifecycle().has_news()) lifecycle_->step(now());
+  if (!stopping_ && !lifecycle().refusal()) caches_.end_turn();
   // The CP keyspaces of an AP cluster must see this turn's changes before they notify watchers.
   if (config_.mode == Mode::kAp) access_->follow();
   groups_.end_turn(Mode::kCp);
@@ -267,7 +305,13 @@ Engine* Machine::engine_of(Epoch epoch) const {
   return rule != nullptr && rule->mode == Mode::kCp ? log() : nullptr;
 }
 
+Engine* Machine::engine_of(const KeyspaceRule& rule) const {
+  if (rule.mode == Mode::kCp) return log();
+  return group_of(rule);
+}
+
 void Machine::receive(MemberId from, PeerMessage message) {
+  if (const auto* keys = std::get_if<AccessMessage>(&message)) return caches_.receive(*keys);
   if (const auto* notice = std::get_if<LifecycleMessage>(&message)) {
     return lifecycle_->receive(from, *notice);
   }
@@ -355,6 +399,7 @@ StatusResult Machine::describe(const KeyspaceRule& rule) const {
   const bool own = rule.group() == rules().own().group();
   const Engine* engine = own ? default_keyspace_engine() : engine_of(rule.epoch);
   if (engine != nullptr) engine->describe(status);
+  status.changes = status.revision.value;
   lifecycle().describe(lifecycle_->facts(now()), status.lifecycle);
   if (const auto& why = lifecycle().refusal()) status.errors.push_back(why->detail);
   if (!status.lifecycle.data_loss.empty()) status.errors.push_back(status.lifecycle.data_loss);
@@ -391,6 +436,10 @@ StatusResult Machine::describe(const KeyspaceRule& rule) const {
       status.expiring_keys += part.expiring_keys;
       add_database_sizes(status.databases, part.databases);
     }
+    status.changes += part.revision.value;
+    status.expired_keys += part.expired_keys;
+    status.evicted_keys += part.evicted_keys;
+    status.condition_conflicts += part.condition_conflicts;
     std::ranges::move(part.warnings, std::back_inserter(status.warnings));
     status.unconverted_stores += part.unconverted_stores;
     status.divergence_alarm = status.divergence_alarm || part.divergence_alarm;

@@ -37,6 +37,7 @@
 #include "cp/raft/message.h"
 #include "engine/catalog.h"
 #include "engine/engine.h"
+#include "node/machine/cache/cache_keeper.h"
 #include "node/machine/access_gate.h"
 #include "node/machine/address_update.h"
 #include "node/machine/backup_service.h"
@@ -176,6 +177,8 @@ class Machine {
   const ClockOffsets& clocks() const { return clocks_; }
   const Now& now() const { return groups_.now(); }
   NodeVersions versions() const { return negotiator_.versions(); }
+  // The size of a keyspace that has a quota, as this node counts it.
+  std::uint64_t used_bytes(const KeyspaceRule& rule) const;
   void set_quotas(Quotas quotas) { groups_.set_quotas(quotas); }
 
   // Orderly stop, see Engine::stop().
@@ -202,6 +205,7 @@ class Machine {
   void negotiate_version();
   void stop_groups();
   void measure_catch_up();
+  CacheKeeper::Node cache_node();
   std::optional<Refusal> lifecycle_refusal(const RequestBody& body) const;
 
   void warn_of_open_peer_port();
@@ -211,7 +215,7 @@ class Machine {
   struct Call;
   // The waits that a request has completed.
   struct Waited {
-    bool for_keyspace = false, for_rows = false;
+    bool for_keyspace = false, for_rows = false, for_room = false;
   };
   Sequencing start(Request&& request, Answer answer, RequestObserver* observer, Waited waited);
   std::optional<Refusal> check(const Request& request, Mode mode) const;
@@ -234,6 +238,7 @@ class Machine {
   Engine* default_keyspace_engine() const;
   ap::Engine* group_of(const KeyspaceRule& rule) const;  // null: none holds its keys here
   Engine* engine_of(Epoch epoch) const;
+  Engine* engine_of(const KeyspaceRule& rule) const;  // null: none holds its keys here
   StatusResult describe(const KeyspaceRule& rule) const;
 
   MachineConfig config_;
@@ -257,6 +262,7 @@ class Machine {
   std::map<GroupId, CatchUpMeter> catch_up_;
   JobQueue range_joins_{config_.engine.wants_turn};
   WaitQueue waits_{config_.engine.name};
+  CacheKeeper caches_;
   mutable std::shared_ptr<const Catalog> catalog_;
   mutable std::array<std::uint64_t, 4> catalog_sources_ = {};  // their versions
   DataRequest batch_command_;                                  // run_batch() reuses its memory

@@ -3,6 +3,7 @@
 //   start() ─► admit() ─► dispatch() ─► engine ─► complete()      or wait(), and then start() again
 #include <algorithm>
 #include <array>
+#include <tuple>
 #include <utility>
 
 #include "ap/engine/batch_run.h"
@@ -151,6 +152,19 @@ Sequencing Machine::start(Request&& request, Answer answer, RequestObserver* obs
       waited.for_rows = true;
       return wait(std::move(request), std::move(done), *std::move(until), waited);
     }
+  }
+  if (!misrouted && traits_of(body).scope == traits::kKeys && !request.caller.node_itself &&
+      snapshot->rules().has_options() && !access_->denied(request.caller, body)) {
+    const KeyspaceRule* fullest = &rule;
+    CacheKeeper::Room room = CacheKeeper::Room::kEnough;
+    if (cp::takes_space(body)) std::tie(fullest, room) = caches_.least_room(rule, body);
+    if (room == CacheKeeper::Room::kAfterEviction && !waited.for_room) {
+      waited.for_room = true;
+      Wait until = caches_.wait_for_room(*fullest, request_bytes(body));
+      return wait(std::move(request), std::move(done), std::move(until), waited);
+    }
+    request.is_over_quota = room == CacheKeeper::Room::kNone;
+    caches_.touch(body);
   }
   if (!misrouted)
     return admit(call, rule, std::move(request), std::move(done), waited.for_keyspace);
@@ -372,6 +386,7 @@ Answer Machine::with_keyspace_details(const KeyspaceRequest& asked, Answer answe
                        group_of(rules().of(asked.rule.prefix)), asked, *result);
       }
       pending_.writes().describe(rules(), *result);
+      for (const KeyspaceRule& rule : result->rules) result->used_bytes.push_back(used_bytes(rule));
     }
     answer(std::move(reply));
   };
@@ -426,15 +441,21 @@ void Machine::run_batch(Caller&& caller, Epoch epoch, CommandBatch& batch,
   const Micros began = writes ? now().monotonic : batch.confirmed_at().value_or(now().monotonic);
   BatchTickets tickets(pending_, {{.began = began}, observer, rule.mode, rule.epoch, levels});
   // Returns whether the engine has taken any command.
+  const bool has_quota = rule.options.quota_bytes() > 0;
   const auto offer_to = [&, is_cold = cold_.is_active()](auto& engine) {
     for (; command != nullptr; command = batch.next()) {
       const BorrowedCommand current = *command;
+      const bool adds =
+          has_quota && (current.data != nullptr ? current.data->adds()
+                                                : current.kind == BorrowedCommand::Kind::kPut);
       const std::optional<std::size_t> bytes = checks.accept(current, batch_command_);
       if (!bytes || !pending_.has_room(*bytes)) break;
+      if (adds && caches_.room(rule, *bytes) != CacheKeeper::Room::kEnough) break;
       const DataRequest* const data = current.data != nullptr ? &batch_command_ : nullptr;
       if (is_cold && !cold_.load_key(rule.group(), current.key(), data)) break;
       const BatchEffect effect = engine.run(current, batch_command_, batch);
       if (effect == BatchEffect::kDeclined) break;
+      if (has_quota) caches_.touch(rule, current.key(), adds);
       tickets.add(current, effect == BatchEffect::kWrote, *bytes);
     }
     return tickets.begin(rule);

@@ -95,6 +95,11 @@ CAPSTAN_NODE_MUTANT(conflicts_not_archived);  // a switch to CP mode discards it
 CAPSTAN_NODE_MUTANT(late_writes_unlisted);    // it omits the writes of a store that is set aside
 CAPSTAN_NODE_MUTANT(backup_omits_conflicts);  // a backup does not wait for the peers' entries
 
+// Eviction
+CAPSTAN_NODE_MUTANT(accesses_not_shared);     // a key that is read on another node counts as cold
+CAPSTAN_NODE_MUTANT(inner_keyspace_evicted);  // the search for cold keys covers the whole prefix
+CAPSTAN_NODE_MUTANT(writes_outrun_eviction);  // no write waits, however large the keyspace is
+
 #undef CAPSTAN_NODE_MUTANT
 
 }  // namespace capstan::node::mutants

@@ -67,7 +67,7 @@ std::optional<Refusal> RequestLevels::inheritance_refusal(const KeyspaceRequest&
   using enum KeyspaceRequest::Action;
   const KeyspaceRule* const existing = rules.find(change.rule.prefix);
   KeyspaceRule rule = change.rule;
-  if (change.action == kConfigure && existing != nullptr && !rule.scripts) {
+  if (change.action == kConfigure && existing != nullptr && rule.sets_levels()) {
     rule.mode = existing->mode;
   } else if ((change.action == kSwitch || change.action == kObstacles) && existing != nullptr) {
     if (rule.consistency.empty()) rule.consistency = existing->consistency;

@@ -50,6 +50,11 @@ class ClientService final : public net::Handler {
   bool lacks_leader() const override;
   bool accepts_writes() const override { return failover_.accepts_writes(); }
   Mode mode_of(ByteView key) const override { return machine_.rules().of(key).mode; }
+  KeyspaceState keyspace_of(ByteView key) const override {
+    const KeyspaceRule& rule = machine_.rules().of(key);
+    return {KeyspaceOptions{.conditions = config_.conditions}.with(rule.options),
+            machine_.used_bytes(rule)};
+  }
   bool batches_cp_reads() const override { return incidents_ == nullptr; }
   bool orders_reads(ByteView key) const override { return machine_.orders_reads(key); }
   bool has_lost_quorum() const override { return failover_.has_lost_quorum(); }

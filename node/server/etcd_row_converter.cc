@@ -9,6 +9,8 @@
 #include "node/machine/stores.h"
 #include "node/server/passwords.h"
 
+#include <algorithm>
+
 namespace capstan::node {
 namespace {
 
@@ -85,7 +87,9 @@ EtcdDatabaseWriter& CpRowConverter::database() {
   const cp::StateMachine machine(meta_, mode_);
   rules_ = machine.keyspaces().rules();
   summary_.revision = machine.revision();
-  summary_.compacted = machine.facts().compacted;
+  // etcd has one compaction revision for all keys.
+  summary_.compacted =
+      std::max(machine.facts().compacted, machine.mvcc().redis_history().released());
   for (const KeyspaceRule& rule : rules_.all()) {
     // During a switch to AP mode, the AP store may already have writes.
     const bool has_orphans = machine.keyspaces().parked(rule) > 0;

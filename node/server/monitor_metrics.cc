@@ -423,6 +423,21 @@ std::string Monitor::metrics_text(const net::DoorCounts& clients, std::size_t cl
   out.gauge("capstan_node_info", "Name and mode of this node.", 1,
             metric_label("node", config.name) + "," + metric_label("mode", to_text(status.mode)));
   requests.write(out);
+  out.counter("capstan_expired_keys_total", "Keys that have expired.", status.expired_keys);
+  out.counter("capstan_evicted_keys_total", "Keys that were evicted at a quota.",
+              status.evicted_keys);
+  out.counter("capstan_condition_conflicts_total",
+              "Merges of two conditional writes to one key that have both succeeded.",
+              status.condition_conflicts);
+  for (const bool is_quota : {true, false}) {
+    for (const KeyspaceRule& rule : machine.rules().all()) {
+      if (rule.options.quota_bytes() == 0) continue;
+      out.gauge(is_quota ? "capstan_keyspace_quota_bytes" : "capstan_keyspace_used_bytes",
+                is_quota ? "Quota of the keyspace." : "Live data that counts towards that quota.",
+                is_quota ? rule.options.quota_bytes() : machine.used_bytes(rule),
+                metric_label("keyspace", printable(rule.prefix)));
+    }
+  }
   out.gauge("capstan_requests_pending", "Requests in progress.", machine.pending());
   const net::Health now_health = health();
   out.gauge("capstan_ready", "1 if /readyz passes, so that another node may be stopped.",

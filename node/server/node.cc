@@ -228,6 +228,8 @@ void Node::Parts::make_machine(std::unique_ptr<Store> store) {
   with.engine.election_timeout = config.election_timeout;
   with.engine.zone = config.zone;
   with.engine.auto_compaction = config.auto_compaction;
+  with.engine.redis_history_retention = config.redis_history_retention;
+  with.engine.conditions = config.conditions;
   with.engine.quota_bytes = config.quota_bytes;
   with.engine.request_limits = config.request_limits;
   with.engine.watches.revision_bytes =

@@ -76,6 +76,8 @@ void PeerBridge::send(MemberId to, PeerMessage message) {
     transport_->send(to, net::FrameKind::kCp, net::encode(*cp), stream_of(message));
   } else if (auto* notice = std::get_if<LifecycleMessage>(&message)) {
     transport_->send(to, net::FrameKind::kLifecycle, std::move(notice->bytes));
+  } else if (auto* accesses = std::get_if<AccessMessage>(&message)) {
+    transport_->send(to, net::FrameKind::kAccesses, std::move(accesses->bytes), kAccessStream);
   } else {
     transport_->send(to, net::FrameKind::kAp, net::encode(std::get<ap::Message>(message)),
                      stream_of(message));
@@ -96,6 +98,8 @@ void PeerBridge::on_frame(MemberId from, net::FrameKind kind, ByteView payload) 
     if (!pubsub_.receive(from, payload)) ++bad_messages_;
   } else if (kind == net::FrameKind::kLifecycle) {
     machine_->receive(from, LifecycleMessage{std::string(payload)});
+  } else if (kind == net::FrameKind::kAccesses) {
+    machine_->receive(from, AccessMessage{std::string(payload)});
   } else {
     take(net::decode_ap_for_engine(payload));
   }

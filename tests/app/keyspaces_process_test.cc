@@ -284,7 +284,7 @@ TEST_CASE("keyspaces: Redis's clients go through the keys of all, and of those t
   }
   const std::string all = "bank/alice\ncart/7\ncart/8\nlikes/7\nlikes/8\nzoo\n";
   CHECK(redis("--scan") == all);
-  CHECK(redis("scan 0 count 4").ends_with("\nbank/alice\ncart/7\ncart/8\nlikes/7\n"));
+  CHECK(redis("scan 0 count 4").ends_with("\nbank/alice\ncart/7\ncart/8\n"));
   CHECK(redis("--scan --pattern '*7'") == "cart/7\nlikes/7\n");
   CHECK(redis("scan 0 type set") == "0\ncart/7\n");
   CHECK(redis("keys '*'") == all);

@@ -24,7 +24,8 @@ struct Line {
 
 inline const std::string kConditionRefusedInAp =
     "(error) ERR refused: conditional writes require CP mode. In AP mode another replica could "
-    "accept a conflicting write concurrently. Not applied. Omit the condition, or use CP mode\n";
+    "accept a conflicting write concurrently. Not applied. Omit the condition, use CP mode, or "
+    "let each replica decide with --conditions=local\n";
 
 // A real Redis, alone. Its tools' package has the whole program, under the name of a tool.
 class RealRedis {

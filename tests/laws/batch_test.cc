@@ -135,8 +135,7 @@ TEST_CASE("batches: the log refuses single CP writes of a batch") {
   CHECK(nodes.compare({redis({"set", "c", "1"}), redis({"del", "a"}), redis({"incr", "b"}),
                        redis({"getdel", "b"}), redis({"incr", "c"}), redis({"capstan", "outcome"})},
                       20 * kTick) == 5);
-  CHECK(std::regex_search(nodes.replies,
-                          std::regex("^-OOM .*\r\n:1\r\n-OOM .*\r\n\\$1\r\n1\r\n-OOM")));
+  CHECK(std::regex_search(nodes.replies, std::regex("^-OOM .*\r\n:1\r\n:2\r\n\\$1\r\n2\r\n-OOM")));
   CHECK((nodes.batched.counts == nodes.single.counts));
   CHECK(nodes.batched.node.machine().pending() == 0);
 }

@@ -173,6 +173,8 @@ void add_row_form(const DataCommand& command, std::vector<Form>& forms) {
     DataRequest request{{name}};
     while (!command.fits(request.args.size())) request.args.emplace_back("1");
     command.each_key(request.args, [&](std::string& key) { key = names.key; });
+    if (name == "evict") request.args.at(2) = "all";
+    if (name == "scan.elements") request.args.at(2) = std::string(1, char(DataType::kHash));
     if (command.first_key == 0) {  // it takes a range
       request.args.at(1) = names.prefix;
       request.args.at(2) = names.prefix + "~";
@@ -242,6 +244,7 @@ const std::vector<Form>& all_forms() {
     std::vector<Form> forms;
     for (const Words& words : redis_samples()) add_redis_forms(words, forms);
     for (const DataCommand& command : data_commands()) {
+      if (command.name == "evict.list") continue;  // it shows the tombstones of one replica
       if (!is_script(command) && net::find_resp_command(command.name) == nullptr) {
         add_row_form(command, forms);
       }

@@ -43,6 +43,10 @@ struct Form {
   bool uses_lease = false;
   bool uses_other = false;  // it copies from Names::other to Names::key
   bool is_global = false;   // it changes the keys of all cases
+  // It changes a part of a string, and stores all of it.
+  bool rewrites_string() const {
+    return text.contains("append") || name == "setbit" || name == "bitfield";
+  }
   // The two variants have different values, and the second has the shorter TTL.
   std::function<Command(const Names& names, int variant)> make = {};
 };

@@ -195,8 +195,7 @@ TEST_CASE("key: each write obeys the rules of expiry on a key that looks expired
           (one.expired.before == one.expired.after && !one.form->type.empty()) ||
           one.form->name == "flag.disable";
       if (renews && finds_nothing && after == one.renewed.before) continue;
-      // APPEND writes the whole string.
-      const bool keeps_contents = renews && !one.form->text.contains("append");
+      const bool keeps_contents = renews && !one.form->rewrites_string();
       CHECK(after == (keeps_contents ? one.renewed : one.expired).after);
     }
   }

@@ -112,14 +112,14 @@ TEST_CASE("renewal: each write to a key that only looks expired obeys the rules 
       const std::string text = type + ": " + form->text + " after " + renewal.front();
       INFO(text);
       CHECK(difference(expired.replies[i], actual.replies[i]) == "");
-      // A removal of elements spares those that its node does not show. So does FLUSHALL.
-      const bool deletes_key = form->type.empty() && form->name != "flush";
+      // A removal of elements spares those that its node does not show. So do FLUSHALL and an
+      // eviction.
+      const bool deletes_key = form->type.empty() && form->name != "flush" && form->name != "evict";
       const bool finds_nothing = expired.replies[i].front().is_refusal() ||
                                  (same(expired.before, expired.after) && !deletes_key) ||
                                  form->name == "flag.disable";
       if (finds_nothing && same(renewed.before, actual.after)) continue;
-      // APPEND writes the whole string.
-      const auto& expected = form->text.contains("append") ? expired.after : renewed.after;
+      const auto& expected = form->rewrites_string() ? expired.after : renewed.after;
       CHECK(difference(expected[i], actual.after[i]) == "");
     }
   }

@@ -27,6 +27,13 @@ getex <string> PX <ttl>
 getex <string> PERSIST
 getrange|substr <string> <start> <stop>
 setrange <string> <start> <value>
+setbit <string> <count> 1
+getbit <string> <count>
+bitcount <string> <start> <stop> BIT
+bitpos <string> 1 <start> <stop>
+bitop XOR <target> {<string>}
+bitfield <string> OVERFLOW SAT {INCRBY i8 <count> <number>}
+bitfield_ro <string> {GET u8 <count>}
 mget {<string>}
 mset|msetnx {<string> <value>}
 incr|decr <counter>

@@ -93,7 +93,7 @@ def oversized_writes_change_nothing(placement):
             (WRITE_LIMIT, [("SADD", p + "k" * 30_000, *range(50_000))]),
             (REPLY_LIMIT, [("GETEX", p + "big")] * 2000),
             (READ_LIMIT, [("INCR", p + "big")] * 2000),
-            ("stored value limit", [("JSON.SET", p + "j", "$", "[" + "1e14," * 100_000 + "1]")]),
+            ("stored value limit", [("JSON.SET", p + "j", "$", "[" + "1e14," * 500_000 + "1]")]),
             ("stored key limit", [("SET", p.ljust(65_536, "k"), "v", "EX", 100)]),
             ("stored key limit", [("RW.ADD", p + "rw", "\0" * 60_000)]),
         ]:

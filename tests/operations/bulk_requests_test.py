@@ -102,11 +102,10 @@ def values_and_etcd_transactions_keep_their_limit(node, mode):
     value = base64.b64encode(MEGABYTE.encode()).decode()
     puts = [{"request_put": {"key": key, "value": value}} for key in ("YQ==", "Yg==")]
     assert "request is too large" in node.http("/v3/kv/txn", {"success": puts})[1]
-    push = {"op": "command", "args": ["rpush", "l", 2 * MEGABYTE]}
-    assert "1572864" in node.http(
-        "/api/v1/kv", {"op": "txn", "in_order": True, "success": [push]})[1]
+    assert_error(node.redis("RPUSH", "l", 9 * MEGABYTE, check=False), "8388608")
     if mode == "cp":
-        assert_error(node.redis("XADD", "x", "*", 1, MEGABYTE, 2, MEGABYTE, check=False), "1572864")
+        assert_error(node.redis("XADD", "x", "*", 1, 5 * MEGABYTE, 2, 4 * MEGABYTE, check=False),
+                     "8388608")
     assert_equal(node.redis("KEYS", "*"), [])
     assert_equal(node.redis("RPUSH", "l", *[MEGABYTE] * 10), 10)
 

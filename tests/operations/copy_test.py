@@ -215,17 +215,19 @@ def dry_run_lists_what_the_copy_omits(node, mode, limit):
     node.cli("keyspace", "create", "ap/", "--mode=ap")
     node.cli("keyspace", "create", "n/", "--mode=ap", "--merge=counter")
     node.cli("keyspace", "create", "h/", "--mode=ap", "--types=hash")
-    large, huge = "x" * (2 << 20), "x" * (5 << 20)
+    large, huge = "x" * (2 << 20), "x" * (9 << 20)
     held = [("SET", "plain", "HYLL is only a word here"), ("SET", "n/1", -5, "PXAT", FUTURE_MS),
             ("SET", "n/0", 0), ("HSET", "h/1", 1, 2), ("SETBIT", "bits", 99, 1),
             ("GEOADD", "geo", 13.4, 52.5, "Berlin")]
     omitted = [("SET", "", 1), ("SET", "k" * 70_000, 1), ("SET", b"\xff\xffa", 1),
                ("PFADD", "sparse", 1), ("PFADD", "dense", *range(5000)), ("SET", "huge", huge),
-               ("RPUSH", "list", *range(200), huge), ("SET", "ap/large", large),
+               ("RPUSH", "list", *range(200), huge),
                ("XADD", "ap/stream", 1, 2, 3), ("SET", "n/text", "01"), ("SADD", "h/set", 1),
                ("SET", "far", 1, "PXAT", 2**53 - 1)]
-    (held if (mode, limit) == ("cp", "4MiB") else omitted).extend([
-        ("SET", "large", large), ("XADD", "wide", 1, *["x" * 500_000] * 4)])
+    (omitted if limit == "1536KiB" else held).extend([("SET", "large", large),
+                                                      ("SET", "ap/large", large)])
+    (omitted if limit == "1536KiB" or mode == "ap" else held).append(
+        ("XADD", "wide", 1, *["x" * 500_000] * 4))
     with redis_server() as source:
         run(source, held)
         expected = contents(source) | {b"list": (b"string", -1, b"kept")}

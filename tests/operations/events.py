@@ -34,7 +34,7 @@ def write_on_survivor(cluster, model):
 
 
 def refuses_writes(node, placement):
-    reply = node.redis("SET", placement.prefix + "load/probe", "", check=False)
+    reply = node.redis("SET", f"{placement.prefix}load/probe{time.time_ns()}", "", check=False)
     return isinstance(reply, Refused)
 
 

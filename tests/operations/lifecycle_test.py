@@ -291,7 +291,7 @@ def ap_member_with_its_data_is_ready_in_a_partition(cluster):
 
 @node_case(on="cp", flags=["--quota-backend-bytes=1MiB"])
 def metrics_follow_readiness_without_space(node):
-    wait_until(lambda: isinstance(node.redis("SET", "k", LARGE_VALUE, check=False), Refused)
+    wait_until(lambda: isinstance(node.redis("RPUSH", "k", LARGE_VALUE, check=False), Refused)
                and not node.ready(), "the NOSPACE alarm")
     assert_equal([node.metrics()[x] for x in ("capstan_ready", "capstan_writes_allowed")], [0, 0])
     assert_reports(node, ["serving"], ready=False)

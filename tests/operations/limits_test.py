@@ -12,7 +12,7 @@ KIB, MIB = 1 << 10, 1 << 20
 BUDGETS = ["--max-read-bytes=128MiB", "--max-write-bytes=16MiB", "--max-reply-bytes=16MiB"]
 NOT_IN_A_REQUEST = {  # no command of a script or MULTI reaches these
     "etcd transaction", "HTTP request", "JSON body", "Request ID, user or role name; password",
-    "gzip request", "TOML file", "etcd's YAML file", "Connections", "`SCAN` cursors of a node",
+    "gzip request", "TOML file", "etcd's YAML file", "Connections", "etcd request",
     "Their requests and unsent replies", "Requests in progress per connection", "Watches",
     "Requests in progress per node", "Subscriptions per connection", "Blocking pop",
     "Distinct waiting password checks; relayed requests", "New connection"}
@@ -39,10 +39,11 @@ def excesses(p):
         "Redis command or `MULTI` in total": [
             ("10485760", [("SET", p + "v", long(MIB))] * 10),
             ("10485760", [("DEL", *[long(KIB)] * 21_000)])],
-        "Request, value, Redis argument": [
-            ("1572864", [command]) for command in [
-                ("SET", p + "v", long(2 * MIB)), ("RPUSH", p + "v", long(2 * MIB)),
-                ("APPEND", p + "large", long(MIB)), ("SETRANGE", p + "v", 2 * MIB, "x")]],
+        "Redis value or argument": [
+            ("8388608", [command]) for command in [
+                ("SET", p + "v", long(8 * MIB + 1)), ("RPUSH", p + "v", long(8 * MIB + 1)),
+                ("APPEND", p + "large", long(7 * MIB + 1)), ("SETRANGE", p + "v", 8 * MIB, "x"),
+                ("SETBIT", p + "v", 64 * MIB, 1)]],
         "Key": [("65536", [command]) for command in [
             ("GET", long(65 * KIB)), ("SET", long(64 * KIB), 1, "EX", 99),
             ("SADD", long(40 * KIB), 1), ("RENAME", p + "set", long(64 * KIB)),
@@ -107,7 +108,8 @@ def requests(p, limit, excess):
 
     if not isinstance(excess, str):
         yield transaction(*excess)
-        if limit in ONLY_IN_MULTI or excess[0][0] == "EVAL":
+        # Lua runs out of memory while it builds a string above the limit of a value.
+        if limit in ONLY_IN_MULTI or excess[0][0] == "EVAL" or len(str(excess[0][-1])) > 8 * MIB:
             return
         excess = as_lua(excess)
     source = f"{as_lua([pop])} pcall(function() {excess} end) {as_lua([mark])}"

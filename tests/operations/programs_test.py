@@ -54,13 +54,14 @@ def counts(trial, anomaly):
 @case(range(10), sample=lambda turn: turn == 0)
 def the_pytest_example_needs_cp(_turn):
     run = compare("--", *PYTEST)
-    assert_answer(run, "cp", cp_local="wrong_result", ap_quorum="refused", ap="refused")
+    assert_answer(run, "cp", cp_local="wrong_result", ap_quorum="refused", ap="refused",
+                  ap_conditions="wrong_result")
     assert_equal(counts(first_run(run, "ap", "lag"), "refused"), {"name/admin": 3})
     assert "3 passed" in run.file(".log")
     assert_equal([test["column"] for test in run.json["tests"][:2]], ["ap", "cp_local"])
     assert run.text.rstrip().endswith("capstan serve --mode=cp"), run.text
     page = run.file(".html")
-    assert "CP <mark>Answer</mark>" in page and page.count('<li class="unsafe">') == 3
+    assert "CP <mark>Answer</mark>" in page and page.count('<li class="unsafe">') == 4
 
 
 @case(range(10), sample=lambda _: False)
@@ -91,6 +92,25 @@ def a_shell_script_gets_its_known_answer(name):
     cp_local = "passed" if name == "unique_ids" else "no_evidence"
     assert_answer(run, SCRIPTS[name][0], cp_local=cp_local)
     assert_equal(run.json["decision"]["commands"], [f"capstan serve --mode={SCRIPTS[name][0]}"])
+
+
+CONDITIONS = {
+    "cache_fill": ("ap_conditions", "passed", """
+        fill() { r set page html NX; r get page | grep -x html; }
+        fill & a=$!; fill & b=$!; fill; wait $a; wait $b"""),
+    "lock": ("cp", "wrong_result", """
+        { r set lock 1 NX & r set lock 2 NX & r set lock 3 NX & wait; } |
+        grep -c OK | grep -x 1"""),
+}
+
+
+@case(CONDITIONS, sample=lambda name: name == "lock")
+def local_conditions_suit_a_cache_fill_but_no_lock(name):
+    answer, result, script = CONDITIONS[name]
+    run = shell(script, *["--levels=ap-local,ap-local-conditions"] * (name == "lock"))
+    assert_answer(run, answer, ap="refused", ap_conditions=result)
+    flags = {"cp": "--mode=cp", "ap_conditions": "--mode=ap --conditions=local"}[answer]
+    assert_equal(run.json["decision"]["commands"], [f"capstan serve {flags}"])
 
 
 SEQUENTIAL_SCRIPTS = {

@@ -117,9 +117,11 @@ def database_0_skips_a_large_database(node, _mode):
     node.api("put", key=AREA + "malformed", value="1")
     assert_equal(within(node, 0, f"keys *; keys _*; keys {AREA}1/*; dbsize"),
                  [["A", "z"], [], [], 2])
-    cursor, first = node.redis("SCAN", 0)
+    assert_equal(node.redis("SCAN", 0), ["0", ["A", "z"]])
+    cursor, first = node.redis("SCAN", 0, "COUNT", 1)
     assert_equal((first, node.redis("SCAN", cursor)), (["A"], ["0", ["z"]]))
-    assert_equal(within(node, 1, f"scan {cursor}; keys *; flushdb"), [["0", []], keys, "OK"])
+    assert_equal(within(node, 1, f"scan {cursor} match z; keys *; flushdb"),
+                 [["0", []], keys, "OK"])
     assert_equal(sizes(node), {0: (2, 0)})
 
 

@@ -11,7 +11,7 @@ from collections import Counter, deque
 from contextlib import ExitStack, closing
 from dataclasses import dataclass
 
-from cluster import MODES, Cluster, case, main, wait_until
+from cluster import Cluster, case, main, wait_until
 from redis_generator import DATABASES, HOMES, KEYS, Generator
 from redis_oracle import expect, is_error, is_refusal
 from resp_wire import Connection, redis_server
@@ -25,7 +25,8 @@ DIFFERENCES_MAX = 30
 # Commands without a form in redis_generator.py, which the scenarios below send.
 SCENARIO_COMMANDS = set("multi exec discard watch hello reset quit dbsize subscribe psubscribe "
                         "ssubscribe unsubscribe punsubscribe sunsubscribe".split())
-ALWAYS_REFUSED = {"cp": set(),
+SERVERS = {"cp": [], "ap": [], "ap_local": ["--conditions=local"]}
+ALWAYS_REFUSED = {"cp": set(), "ap_local": set(),
                   "ap": set("watch setnx msetnx hsetnx renamenx lpushx rpushx".split())}
 ALWAYS_FAILS = {"auth", "sentinel"}  # neither server has a password, and Redis is not a Sentinel
 
@@ -243,7 +244,7 @@ class Run:
         ttl = self.rng.randint(5, 20)
         commands = {words[1]: words for words in (self.generator.short_ttl(ttl) for _ in range(4))}
         client.send(*commands.values())
-        watches = self.mode == "cp" and self.rng.random() < 0.2
+        watches = self.mode != "ap" and self.rng.random() < 0.2
         time.sleep((ttl + 5) / 1000)
         if self.mode == "cp":  # its clock advances with the ticks of the leader
             reads = [[b"pttl", key] for key in commands]
@@ -318,13 +319,13 @@ class Run:
         self.counts["state checks"] += 1
 
 
-@case(COMMANDS, MODES, sample=lambda length, _: length == "short")
+@case(COMMANDS, SERVERS, sample=lambda length, _: length == "short")
 def agrees_with_redis(length, mode):
     commands = int(os.environ.get("CAPSTAN_COMMANDS", COMMANDS[length]))
-    flags = ["--durability=none", "--auto-compaction-retention=10s"]
+    flags = ["--durability=none", "--auto-compaction-retention=10s", *SERVERS[mode]]
     with ExitStack() as resources:
         redis_port = resources.enter_context(redis_server())
-        cluster = resources.enter_context(Cluster(mode, size=1, flags=flags))
+        cluster = resources.enter_context(Cluster(mode[:2], size=1, flags=flags))
         run = Run(mode, (cluster.nodes[0].port, redis_port), resources)
         run.execute(commands)
     print(f"{mode}, seed {SEED}: {len(run.names)} kinds, {dict(run.counts)}\n"
@@ -332,7 +333,7 @@ def agrees_with_redis(length, mode):
     assert not run.differences, "\n".join([f"seed {SEED}", *run.differences.values()])
     unused = run.names - set(run.succeeded) - ALWAYS_REFUSED[mode] - ALWAYS_FAILS
     assert not unused, f"these commands never succeeded: {sorted(unused)}"
-    assert run.refused.total() < run.counts["commands"] * {"cp": 0.03, "ap": 0.15}[mode]
+    assert run.refused.total() < run.counts["commands"] * (0.15 if mode == "ap" else 0.03)
     assert run.counts["aborts that Redis would commit"] <= run.counts["aborts"] / 2
 
 

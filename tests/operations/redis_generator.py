@@ -23,6 +23,13 @@ _FORMS = """
 4 getex <string> [<expiry>|PERSIST]
 3 getrange|substr <string> <index> <index>
 3 setrange <string> <count> <value>
+4 setbit <string> <bit_offset> <bit>
+2 getbit <string> <bit_offset>
+3 bitcount <string> [<index> <index> [BYTE|BIT]]
+4 bitpos <string> <bit> [<index> [<index> [BYTE|BIT]]]
+3 bitop AND|OR|XOR|NOT <string> {<string>}
+6 bitfield <string> {[OVERFLOW WRAP|SAT|FAIL] SET|INCRBY <field> <field_offset> <integer>}
+2 bitfield|bitfield_ro <string> [{GET <field> <field_offset>}]
 4 mget {<string>|<key>}
 2 mset|msetnx {<string> <value>}
 3 incr|decr <counter>
@@ -152,6 +159,10 @@ _CHOICES = {
     "value": [b"", b"x", b"hello world", b"7", b"-3", b"1.5", b" 1", b"007", b"\0\r\n", b"v" * 300],
     "index": b"0 0 0 1 1 2 3 5 -1 -1 -1 -2 -3 -9 100 -100 550 -550".split(),
     "count": b"0 1 1 1 2 2 3 5 -1 550".split(),
+    "bit": b"0 0 0 1 1 1 1 2".split(),
+    "bit_offset": b"0 1 6 7 8 9 15 63 64 100 2399 2400 -1".split(),
+    "field": b"u1 i1 u4 i5 u8 i8 u16 i16 u31 i32 u63 i63 i64 u64 i0".split(),
+    "field_offset": b"0 0 0 1 3 7 8 13 100 #0 #1 #5 -1".split(),
     "integer": b"0 1 1 2 -1 -7 100 4611686018427387904 9223372036854775807 "
                b"-9223372036854775808".split(),
     "float": b"0 0 1 1 1 2 2 3 -1 -2 5.0 0.5 -1.5 0.1 1e3 -0 1e-20 -1e-20 1e18 inf -inf".split(),

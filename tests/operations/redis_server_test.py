@@ -103,7 +103,7 @@ def msetnx_respects_the_types_of_every_keyspace():
 
 
 @case(MODES)
-def a_cursor_belongs_to_the_process_that_issued_it(mode):
+def a_cursor_outlives_its_cache_entry_and_its_process(mode):
     with Cluster(mode, size=2) as cluster:
         n1, n2 = cluster.nodes
         n1.redis("MSET", *(word for i in range(100) for word in (f"k{i:02}", i)))
@@ -111,7 +111,7 @@ def a_cursor_belongs_to_the_process_that_issued_it(mode):
         n2.redis("SCAN", 0, "COUNT", 90)
         cursor, first = n1.redis("SCAN", 0)
         assert int(cursor) < 2**53
-        assert "invalid cursor" in refusal(n2, "SCAN", cursor)
+        assert_equal(n2.redis("SCAN", cursor)[1][0], f"k{len(first):02}")
 
         n1.pipeline([("SCAN", 0, "COUNT", 1)] * 10_100)
         for _ in range(2):  # a client may repeat a call
@@ -119,7 +119,7 @@ def a_cursor_belongs_to_the_process_that_issued_it(mode):
                          [f"k{i:02}" for i in range(100)])
         cluster.restart()
         n1.redis("SCAN", 0)
-        assert "invalid cursor" in refusal(n1, "SCAN", cursor)
+        assert_equal(n1.redis("SCAN", cursor)[1][0], f"k{len(first):02}")
 
 
 @case(MODES)

@@ -113,6 +113,45 @@ CORRECTIONS = [
                for release, more in [(V0_2, []), (V0_3, [
                    ("operations/redis_guards_test.py", '("SELECT", 1)', '("SELECT", 16)')])]}),
     Correction(
+        "The permission test requires a sample of each command, and the bitmap commands are new",
+        edits={release: [("operations/permissions_test.py", "forms[name]:",
+                          '(() if "bit" in name else forms[name]):')]
+               for release in (V0_2, V0_3, V0_4)}),
+    Correction(
+        "The database test requires a sample of each command, and database 0 ended a page of its "
+        "scan at the keys of the other databases",
+        edits={V0_4: [("operations/redis_databases_test.py", old, new) for old, new in {
+            "for form in REDIS[name]]": 'for form in (() if "bit" in name else REDIS[name])]',
+            'first = node.redis("SCAN", 0)': 'first = node.redis("SCAN", 0, "COUNT", 1)',
+            "scan {cursor}; keys": "scan {cursor} match z; keys"}.items()]}),
+    Correction(
+        "A Redis value above 1.5 MiB was refused by default, which left a stale cache entry",
+        failures={(V0_4, "bulk_requests"): ["^values_and_etcd_transactions_keep_their_limit"],
+                  (V0_4, "copy"): ["^dry_run_lists_what_the_copy_omits"]}),
+    Correction(
+        "The refusal of a condition named no setting, and the tests expected a scan's page to have "
+        "exactly COUNT keys, which Redis does not promise",
+        edits={release: [(f"{folder}/keyspaces_process_test.cc", 'cart/8\\nlikes/7\\n"));',
+                          'cart/8\\n"));'),
+                         *[("app/redis_walk.h", "condition, or use CP mode",
+                            "condition, use CP mode, or let each replica decide with "
+                            "--conditions=local")] * (release is not V0_1)]
+               for release, folder in DOCTEST_FOLDERS.items()}),
+    Correction(
+        "The permission test took the name of an error in INFO errorstats for a denial",
+        edits={release: [("operations/permissions_test.py", '"NOAUTH|NOPERM|',
+                          '"(?<!errorstat_)(NOAUTH|NOPERM)|')] for release in (V0_2, V0_3, V0_4)}),
+    Correction(
+        "A full store refused an overwrite that adds nothing",
+        edits={release: [("operations/etcd_operator_test.py", '"SET", "more", "x" * 100_000',
+                          '"APPEND", "more", "x" * 100')] for release in (V0_3, V0_4)}),
+    Correction(
+        "Another node, or the same one after a restart, refused a valid scan cursor",
+        edits={release: [("operations/redis_server_test.py",
+                          f'"invalid cursor" in refusal({node}, "SCAN", cursor)',
+                          f'{node}.redis("SCAN", cursor)[1][0] == "k10"') for node in ("n1", "n2")]
+               for release in (V0_2, V0_3, V0_4)}),
+    Correction(
         "A client without a login could open a transaction, which Redis refuses",
         edits={release: [("operations/permissions_test.py", '"dbsize info wait',
                           '"multi exec discard dbsize info wait')]

@@ -362,7 +362,7 @@ def reloaded_limits_reach_the_store(cluster, placement):
     for limit in f"free-bytes-min = {2**60}", f"{unlimited}{quota} = 500000":
         file.write_text(limit)
         node.signal(signal.SIGHUP)
-        wait_until(lambda: refusal(node, "SET", key, "v"), f"a refusal under {limit}")
+        wait_until(lambda: refusal(node, "APPEND", key, "v" * 100), f"a refusal under {limit}")
         node.redis("DEL", key)
         file.write_text(unlimited)
         node.signal(signal.SIGHUP)

@@ -14,6 +14,7 @@
 #include "node/machine/mutants.h"
 #include "tests/core/storage/wal_scenarios.h"
 #include "tests/sim/ap_scenarios.h"
+#include "tests/sim/cache_scenarios.h"
 #include "tests/sim/cold_row_scenarios.h"
 #include "tests/sim/conflict_scenarios.h"
 #include "tests/sim/empty_node_scenarios.h"
@@ -68,6 +69,27 @@ TEST_CASE("cluster mutants: a name and an address prove no membership") {
   check_scenario_catches(rule::stranger_refusal_counts, strangers_surround_member);
   check_scenario_catches(rule::restored_list_ignored, restored_majority_grows);
   check_scenario_catches(rule::whole_cluster_merges, earlier_cluster_returns);
+}
+
+TEST_CASE("cluster mutants: local conditions, quotas and eviction") {
+  const capstan::test::KeyLayout keys;
+  const auto in = [](Mode mode, std::string (*scenario)(Mode)) {
+    return [=] { return scenario(mode); };
+  };
+  check_scenario_catches(key_mutants::conditions_unreported, two_grants_are_reported);
+  check_scenario_catches(key_mutants::collected_key_unwatched, watch_sees_a_collected_key);
+  check_scenario_catches(ap::mutants::watch_misses_expiry, watch_sees_an_unwritten_expiry);
+  check_scenario_catches(ap::mutants::full_replica_grows,
+                         in(Mode::kAp, full_keyspace_runs_what_adds_nothing));
+  check_scenario_catches(cp::Mutant::kFullStoreGrows,
+                         in(Mode::kCp, full_keyspace_runs_what_adds_nothing));
+  check_scenario_catches(cp::Mutant::kUsageCountedTwice, size_counts_each_write_once);
+  for (const Mode mode : {Mode::kCp, Mode::kAp}) {
+    check_scenario_catches(node::mutants::accesses_not_shared,
+                           in(mode, keys_that_another_node_reads_stay));
+  }
+  check_scenario_catches(node::mutants::inner_keyspace_evicted, inner_keyspace_keeps_its_keys);
+  check_scenario_catches(node::mutants::writes_outrun_eviction, burst_waits_for_eviction);
 }
 
 TEST_CASE("cluster mutants: recovery syncs the WAL before it records a gap") {

@@ -28,6 +28,7 @@
 #include "tests/cp/state/outdated_orphans.h"
 #include "tests/cp/state/pages/layout_twins.h"
 #include "tests/cp/state/pages/tree_model.h"
+#include "tests/cp/state/redis_history_model.h"
 #include "tests/cp/state/script_scenarios.h"
 
 namespace capstan::test {
@@ -200,6 +201,13 @@ TEST_CASE("mutants: broken rules of pages and of the conversion to them are caug
 TEST_CASE("mutants: a snapshot that drops acknowledged entries is caught") {
   check_caught(cp::Mutant::kSnapshotDropsSuffix, [] { return late_snapshot_keeps_entries(false); });
   check_caught(cp::Mutant::kSnapshotDropsSuffix, [] { return late_snapshot_keeps_entries(true); });
+}
+
+TEST_CASE("mutants: broken rules of the history of Redis writes are caught") {
+  using enum cp::Mutant;
+  for (const cp::Mutant mutant : {kFreedHistoryRead, kEtcdHistoryFreed, kOlderHistoryLeaks}) {
+    check_caught(mutant, [] { return redis_history_matches_model(1); });
+  }
 }
 
 TEST_CASE("mutants: a script that is kept only in memory is caught") {

@@ -16,8 +16,10 @@
 #include "tests/sim/ap_watchers.h"
 #include "tests/sim/availability_oracle.h"
 #include "tests/sim/backups.h"
+#include "tests/sim/cache_users.h"
 #include "tests/sim/causal_reads.h"
 #include "tests/sim/cluster.h"
+#include "tests/sim/condition_users.h"
 #include "tests/sim/disk_replacer.h"
 #include "tests/sim/duplicate_runner.h"
 #include "tests/sim/float_counters.h"
@@ -114,6 +116,8 @@ class ApRun {
     large_hashes_.start();
     causal_reads_.start();
     refused_writes_.start();
+    cache_users_.start();
+    condition_users_.start();
     sequences_.start();
     renewals_.start();
     lease_renewals_.start();
@@ -137,6 +141,8 @@ class ApRun {
     if (world().failed()) return;
     lease_renewals_.verify(members_);
     renewals_.verify(members_);
+    condition_users_.verify(members_);
+    cache_users_.verify(members_);
     if (cluster_.options.keyspaces) keyspace_users_.verify(members_, kConvergeWithin);
     finish_watchers();
     check_accounts();
@@ -220,7 +226,8 @@ class ApRun {
           });
           return idle && cluster_.clients.open() == 0 && !sessions_.has_open_requests() &&
                  refused_writes_.idle() && sequences_.idle() && renewals_.idle() &&
-                 lease_renewals_.idle() && table_writers_.idle() &&
+                 lease_renewals_.idle() && table_writers_.idle() && cache_users_.idle() &&
+                 condition_users_.idle() &&
                  oracle_.converged(!cluster_.faults->disks_were_lost() &&
                                    !cluster_.faults->books_were_lost());
         },
@@ -438,6 +445,8 @@ class ApRun {
   LargeHashes large_hashes_;
   CausalReads causal_reads_;
   RefusedWrites refused_writes_{cluster_};
+  CacheUsers cache_users_{cluster_};
+  ConditionUsers condition_users_{cluster_};
   QuorumSequences sequences_{cluster_};
   Renewals renewals_{cluster_};
   LeaseRenewals lease_renewals_{cluster_};

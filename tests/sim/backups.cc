@@ -20,6 +20,7 @@ Backups::Strings lasting_strings(const node::Machine& machine) {
   if (!machine.knows_keyspaces()) return values;
   std::vector<std::string> expiring;
   for (const KeyspaceRule& rule : machine.rules().all()) {
+    if (rule.options.evicts()) continue;  // the restored cluster may evict at once
     const auto add = [&](const std::string& name, const std::string& value, Dot write = {}) {
       if (is_expiry(name)) expiring.push_back(key_of_row(name));
       if (!is_element(name) && &machine.rules().of(name) == &rule) values[name] = {value, write};

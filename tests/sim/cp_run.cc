@@ -2,6 +2,7 @@
 // must go on within 5 simulated seconds; then what the clients saw and what the nodes hold is
 // judged.
 #include <algorithm>
+#include <ranges>
 #include <set>
 
 #include "cp/state/element_conversion.h"
@@ -9,6 +10,7 @@
 #include "datatypes/element.h"
 #include "lab/check/linearizable.h"
 #include "tests/sim/backups.h"
+#include "tests/sim/cache_users.h"
 #include "tests/sim/cluster.h"
 #include "tests/sim/disk_replacer.h"
 #include "tests/sim/duplicate_runner.h"
@@ -50,7 +52,7 @@ class CpRun {
   CpRun(std::uint64_t seed, Options options, Counters& counters)
       : cluster_(seed, options, counters, hooks()),
         oracle_(cluster_.world, counters, cluster_.nodes, cluster_.faults->model()),
-        watchers_(cluster_),
+        watchers_(cluster_, truth_),
         lease_holders_(cluster_),
         backups_(cluster_, truth_),
         guarded_keys_(cluster_),
@@ -79,6 +81,7 @@ class CpRun {
     scripts_.start();
     large_hashes_.start();
     refused_writes_.start();
+    cache_users_.start();
     replacer_.start();
     duplicates_.start();
     second_cluster_.start();
@@ -96,6 +99,7 @@ class CpRun {
     finish_clients();
     finish_watchers();
     check_ended();
+    cache_users_.verify(members_);
     keyspace_users_.verify(members_, kAlikeWithin);
     check_histories();
     refused_writes_.verify(members_);
@@ -251,7 +255,7 @@ class CpRun {
     inquirer_.stop();
     keyspace_users_.stop();
     const auto all_answered = [this] {
-      return cluster_.clients.open() == 0 && refused_writes_.idle();
+      return cluster_.clients.open() == 0 && refused_writes_.idle() && cache_users_.idle();
     };
     if (!cluster_.within(10 * kSecond, all_answered, 10 * kMillisecond)) {
       world().fail("answers", "a request was never answered");
@@ -291,25 +295,35 @@ class CpRun {
   // Reads a node revision by revision, as a client would: below what is compacted it refuses, and
   // from there on it holds the truth.
   void check_reads(int node) {
+    check_reads(node, {"a", "z"});
+    if (freed_in(node, {"a", "z"}) > 0) check_reads(node, {cluster_.clients.key(0), ""});
+  }
+  // The history of a range is shorter if it has a key that only Redis clients have written.
+  std::uint64_t freed_in(int node, const KeyRange& keys) {
+    return truth_.has_redis_keys(keys) ? engine(node).mvcc().redis_history().released().value : 0;
+  }
+  void check_reads(int node, const KeyRange& keys) {
     const std::uint64_t now = engine(node).revision().value;
     const std::uint64_t compacted = engine(node).mvcc().facts().compacted.value;
     auto answered = std::make_shared<std::uint64_t>(0);
     for (std::uint64_t revision = 1; revision <= now; ++revision) {
       cluster_.node(node).submit(
-          RangeRequest{.range = {"a", "z"},
-                       .revision = static_cast<std::int64_t>(revision),
-                       .serializable = true},
-          [this, node, revision, compacted, answered](const Reply& reply) {
+          RangeRequest{
+              .range = keys, .revision = static_cast<std::int64_t>(revision), .serializable = true},
+          [this, node, keys, revision, compacted, answered](const Reply& reply) {
             ++*answered;
             if (reply.reason == Reason::kCompacted) {  // perhaps by rule, a moment ago
-              if (revision >= engine(node).mvcc().facts().compacted.value) differs(node, revision);
+              if (revision < engine(node).mvcc().facts().compacted.value) return;
+              if (revision >= freed_in(node, keys)) differs(node, revision);
               return;
             }
             if (revision < compacted) return differs(node, revision);
             const auto* range = std::get_if<RangeResult>(&reply.body);
-            const Snapshot& want = truth_.truth()[revision];
-            const auto same = [](const KeyValue& kv, const auto& row) { return kv == row.second; };
-            if (!range || !std::ranges::equal(range->kvs, want, same)) differs(node, revision);
+            const KeyBounds bounds(keys);
+            auto want =
+                truth_.truth()[revision] | std::views::values |
+                std::views::filter([&](const KeyValue& kv) { return bounds.contains(kv.key); });
+            if (!range || !std::ranges::equal(range->kvs, want)) differs(node, revision);
           });
     }
     if (!cluster_.within(kSecond, [&] { return *answered == now; })) {
@@ -334,7 +348,8 @@ class CpRun {
     world().judge("once", check_once(all, truth));
     const auto sum = truth.back().find(kSum);
     world().judge("sum", check_sum(all, sum == truth.back().end() ? "" : sum->second.value));
-    world().judge("compaction", check_compaction(all, compacts_by_rule()));
+    world().judge("compaction", 
+                  check_compaction(all, compacts_by_rule(), freed_in(members_[0], {"k", "l"})));
     world().judge("watch", watchers_.check(truth));
     world().judge("outcomes", inquirer_.check(truth));
     world().judge("auth", guarded_keys_.check());
@@ -385,6 +400,7 @@ class CpRun {
       for (int node : members_) {
         const cp::Mvcc& mvcc = engine(node).mvcc();
         if (mvcc.sweep_state().swept != mvcc.facts().compacted) return false;
+        if (mvcc.redis_sweep_state().swept != mvcc.redis_history().released()) return false;
         const bool converts = cp::conversion_phase(mvcc.table()) != cp::ConversionPhase::kDone;
         if ((converts || has_released_rows(mvcc)) && purges_elements(mvcc)) return false;
       }
@@ -403,18 +419,23 @@ class CpRun {
           world().fail("compaction", cluster_.node(node).name() + " compacted more than it may");
         }
       }
+      const std::uint64_t released = mvcc.redis_history().released().value;
+      if (released > 0) cluster_.counters.add("nodes that freed Redis history");
       std::set<std::uint64_t> want, kept;
+      const auto expect = [&](const TruthKeeper::Row& row) {
+        if (!truth_.is_freed(row, released)) want.insert(row.first);
+      };
       if (compacted > 0) {
         for (const auto& [name, changed] : truth_.changed_at(compacted)) {
-          if (!is_element(name) || !purges_elements(mvcc)) want.insert(changed);
+          if (!is_element(name) || !purges_elements(mvcc)) expect({changed, name});
         }
       }
       mvcc.live().each(cp::kFirstPagedName, {}, [&](ByteView, const cp::NowRow& row) {
         if (row.has_history) want.insert(row.tip.at.revision);  // see ConversionPhase::kKeep
         return true;
       });
-      want.insert(truth_.logged().lower_bound(compacted),
-                  truth_.logged().upper_bound(mvcc.facts().revision.value));
+      std::for_each(truth_.logged().lower_bound({compacted, ""}),
+                    truth_.logged().lower_bound({mvcc.facts().revision.value + 1, ""}), expect);
       mvcc.changes({1}, mvcc.facts().revision, [&](cp::Place place, const cp::ChangeView&) {
         kept.insert(place.revision);
         return true;
@@ -505,6 +526,7 @@ class CpRun {
   ScriptUsers scripts_;
   LargeHashes large_hashes_;
   RefusedWrites refused_writes_{cluster_};
+  CacheUsers cache_users_{cluster_};
   DiskReplacer replacer_{cluster_};
   DuplicateRunner duplicates_{cluster_};
   SecondCluster second_cluster_{cluster_};

@@ -36,7 +36,8 @@ std::string check_real_time(const AskedList& all);
 std::string check_content(const AskedList& all, const Truth& truth);
 std::string check_once(const AskedList& all, const Truth& truth);
 // `by_rule`: nodes compact without being asked, too.
-std::string check_compaction(const AskedList& all, bool by_rule);
+// A read below `freed` may be refused too, because Redis clients have written one of its keys.
+std::string check_compaction(const AskedList& all, bool by_rule, std::uint64_t freed);
 
 // For the lab's checker: the operations on single keys.
 // Every acknowledged addition is in the sum once, and no other that was refused. `sum`: the text

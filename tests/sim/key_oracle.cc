@@ -149,6 +149,17 @@ void KeyOracle::settled(const ap::StoredKey& key, const VersionVector& saw, cons
   check(*history, key, node);
 }
 
+void KeyOracle::evicted(const ap::StoredKey& key, const VersionVector& saw, const Dot& dot,
+                        KeyClock clock) {
+  History* history = history_of(key);
+  if (history == nullptr) return;
+  history->text += "\n    " + dot_text(dot) + " evict" + clock_text(clock);
+  Node node = node_for(*history, dot.actor, events_in(*history, saw, key.head()));
+  history->oracle.evict(node, clock);
+  name_new_events(*history, {dot});
+  check(*history, key, node);
+}
+
 void KeyOracle::merged(const ap::StoredKey& key, const KeyArrival& arrival, const Dot& dot,
                        KeyClock clock) {
   History* history = history_of(key);

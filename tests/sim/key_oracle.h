@@ -39,6 +39,8 @@ class KeyOracle final : public ap::KeyObserver {
   void converted(ByteView key) override;
   void settled(const ap::StoredKey& key, const VersionVector& saw, const Dot& dot,
                KeyClock clock) override;
+  void evicted(const ap::StoredKey& key, const VersionVector& saw, const Dot& dot,
+               KeyClock clock) override;
   void merged(const ap::StoredKey& key, const KeyArrival& arrival, const Dot& dot,
               KeyClock clock) override;
 

@@ -26,12 +26,14 @@ constexpr Flag kOptionFlags[] = {
     {"clock", &Options::clock, 0.45, 0.45},
     {"codec", &Options::codec, 0.3, 0.3},
     {"cold_rows", &Options::cold_rows, 0.15, 0.15},
+    {"conditions", &Options::conditions, 0, 0.4},
     {"crash", &Options::crash, 0.45, 0.45},
     {"crash_all", &Options::crash_all, 0.22, 0.22},
     {"cut", &Options::cut, 0.45, 0.45},
     {"damage", &Options::damage, 0, 0.3},
     {"duplicate", &Options::duplicate, 0.15, 0.15},
     {"dying", &Options::dying, 0.45, 0.45},
+    {"eviction", &Options::eviction, 0.12, 0.1},
     {"fast_boot", &Options::fast_boot, 0, 0.3},
     {"fence_crash", &Options::fence_crash, 0.6, 0.6},
     {"flap", &Options::flap, 0.45, 0.45},
@@ -50,6 +52,7 @@ constexpr Flag kOptionFlags[] = {
     {"ordered", &Options::ordered, 0.4, 0.4},
     {"orphaned_ttls", &Options::orphaned_ttls, 0.15, 0},
     {"pause", &Options::pause, 0.45, 0.45},
+    {"redis_history", &Options::redis_history, 0.4, 0.4},
     {"refusals", &Options::refusals, 0.3, 0.4},
     {"renewals", &Options::renewals, 0, 0.5},
     {"replace", &Options::replace, 0.15, 0.15},
@@ -105,6 +108,7 @@ void draw_flags(Options& o, const OptionDraws& draw, const Overrides& overrides)
   if (!overrides.contains("keyspaces")) {
     if (o.levels) o.keyspaces |= draw.chance("keyspaces with levels", cp ? 0.7 : 0.3);
     if (o.members && !cp) o.keyspaces |= draw.chance("keyspaces with members", 0.3);
+    o.keyspaces |= o.eviction;
   } else if (!o.keyspaces && !cp && !overrides.contains("scripts")) {
     o.scripts = false;
   }

@@ -108,6 +108,9 @@ struct Options {
   bool renewals = false;       // AP: renewals.h
   bool leases = false;         // AP: lease_renewals.h
   bool key_layout = false;     // AP: EngineConfig::stores_keys
+  bool conditions = false;     // AP: --conditions=local, and condition_users.h
+  bool eviction = false;       // cache_users.h
+  bool redis_history = false;  // CP: it is freed after a short time
   bool write_batches = false;  // CP: write_pipeline.h
   int spares = 0;          // machines beyond the first members
   bool backups = false;    // CP: somebody takes them

@@ -123,7 +123,10 @@ void Renewals::act(Key& key) {
 
 void Renewals::refuse_write(Key& key, int node) {
   RequestBody body = PutRequest{.key = key.name, .value = "refused", .lease = 404};
-  if (rng_.chance(0.5)) body = redis_command({"set", key.name, "refused", "nx"});
+  if (rng_.chance(0.5)) {
+    body = cluster_.options.conditions ? redis_command({"xadd", key.name, "1-1", "refused", "1"})
+                                       : redis_command({"set", key.name, "refused", "nx"});
+  }
   key.history += "\n    " + std::to_string(cluster_.world.now()) + ' ' +
                  cluster_.node(node).name() + " refused write";
   requests_.submit(node, request_of(std::move(body)), [this, &key](const Reply&) { pause(key); });

@@ -20,6 +20,7 @@ const char* describe_message(const node::PeerMessage& message) {
     return kNames[cp->body.index()];
   }
   if (std::holds_alternative<node::LifecycleMessage>(message)) return "lifecycle notice";
+  if (std::holds_alternative<node::AccessMessage>(message)) return "key accesses";
   static constexpr const char* kNames[] = {
       "delta",     "beat",       "ping",          "pong",   "ping for",     "sync request",
       "sync more", "sync slice", "sync refused",  "group",  "want",         "still",

@@ -182,6 +182,11 @@ void SimNode::tune_engine(EngineConfig& config) const {
   if (number() < options_.quotas) config.quota_bytes = kSimQuotaBytes;
   if (number() % 2 == 0 && options_.low_request_limits) config.request_limits = kSimRequestLimits;
   config.auto_compaction = options_.auto_compaction;
+  if (options_.conditions) config.conditions = ConditionRule::kLocal;
+  if (options_.redis_history) {
+    config.redis_history_retention = 300 * kMillisecond;
+    config.redis_history_bytes_min = 0;
+  }
   if (number() % 2 == 1) config.key_cache_bytes = 2048;  // the other members must agree with these
   if (world_.seed() % 5 == 0) {
     config.commit_notice_delay = kMillisecond;

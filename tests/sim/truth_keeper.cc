@@ -2,6 +2,8 @@
 
 #include "datatypes/element.h"
 
+#include <algorithm>
+
 namespace capstan::sim {
 
 void TruthKeeper::turned(const cp::Engine& engine) {
@@ -16,8 +18,9 @@ void TruthKeeper::turned(const cp::Engine& engine) {
   };
   engine.mvcc().changes({truth_.size()}, now, [&](cp::Place place, const cp::ChangeView& change) {
     extend_to(place.revision);
-    logged_.insert(place.revision);
     const std::string name(change.key);
+    logged_.emplace(place.revision, name);
+    if (change.frees != cp::Frees::kNothing) freeing_[name][place.revision] = !change.head;
     if (change.head) {
       changed_.back()[name] = place.revision;
     } else {
@@ -32,6 +35,23 @@ void TruthKeeper::turned(const cp::Engine& engine) {
     return true;
   });
   extend_to(now.value);
+}
+
+bool TruthKeeper::has_redis_keys(const KeyRange& range) const {
+  const KeyBounds bounds(range);
+  return std::ranges::any_of(freeing_, [&](const auto& one) { return bounds.contains(one.first); });
+}
+
+// A mark of a deleted element has no predecessor.
+bool TruthKeeper::is_freed(const Row& row, std::uint64_t released) const {
+  const auto changes = freeing_.find(row.second);
+  if (changes == freeing_.end()) return false;
+  return std::ranges::any_of(changes->second, [&](const auto& change) {
+    const auto [revision, deletes] = change;
+    return revision == row.first ? deletes && revision < released
+                                 : !is_element(row.second) && revision > row.first &&
+                                       revision <= released;
+  });
 }
 
 }  // namespace capstan::sim

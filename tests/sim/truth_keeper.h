@@ -3,7 +3,10 @@
 // is judged against it.
 #pragma once
 
+#include <map>
 #include <set>
+#include <string>
+#include <utility>
 
 #include "cp/engine/engine.h"
 #include "tests/sim/history_check.h"
@@ -18,11 +21,18 @@ class TruthKeeper {
   // By name, also of elements of collections: the revision of the last change of what is there.
   using Changed = std::map<std::string, std::uint64_t>;
   const Changed& changed_at(std::uint64_t revision) const { return changed_[revision]; }
-  // The revisions that had a row in the history.
-  const std::set<std::uint64_t>& logged() const { return logged_; }
+  // The revision and the name of each row that the history has had.
+  using Row = std::pair<std::uint64_t, std::string>;
+  const std::set<Row>& logged() const { return logged_; }
+
+  // Whether a key in the range has had a change that only Redis clients preceded.
+  bool has_redis_keys(const KeyRange& range) const;
+  // Whether the sweep of that history has erased the row, when it has reached `released`.
+  bool is_freed(const Row& row, std::uint64_t released) const;
 
  private:
-  std::set<std::uint64_t> logged_;
+  std::set<Row> logged_;
+  std::map<std::string, std::map<std::uint64_t, bool>> freeing_;  // true for a delete
   Truth truth_{{}, {}};  // revision 1 is empty
   std::vector<Changed> changed_{{}, {}};
 };

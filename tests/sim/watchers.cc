@@ -54,7 +54,8 @@ bool same(const WatchEvent& a, const WatchEvent& b) {
 
 }  // namespace
 
-Watchers::Watchers(Cluster& cluster) : cluster_(cluster), rng_(cluster.world.rng.watchers) {
+Watchers::Watchers(Cluster& cluster, const TruthKeeper& truth)
+    : cluster_(cluster), truth_(truth), rng_(cluster.world.rng.watchers) {
   for (int number = 0; number < cluster.options.watchers; ++number) {
     auto watcher = std::make_unique<Watcher>();
     watcher->number = number;
@@ -256,7 +257,10 @@ void Watchers::take_events(Watcher& watcher, std::vector<WatchEvent> events) {
       return broken(watcher, "was sent " + text_of(event) + " behind a later one");
     }
     watcher.covered = revision;
-    if (event.kv.mod_revision <= mvcc_of(watcher).sweep_state().target) {
+    const cp::Mvcc& mvcc = mvcc_of(watcher);
+    if (event.kv.mod_revision <= mvcc.sweep_state().target ||
+        (event.kv.mod_revision <= mvcc.redis_sweep_state().target &&
+         truth_.has_redis_keys({event.kv.key, ""}))) {
       watcher.no_prevs.insert(revision);
     }
     watcher.got[revision].push_back(std::move(event));
@@ -267,8 +271,15 @@ const cp::Mvcc& Watchers::mvcc_of(const Watcher& watcher) {
   return cluster_.node(watcher.node).machine()->cp_engine()->mvcc();
 }
 
+std::uint64_t Watchers::history_begins(const Watcher& watcher) {
+  const cp::Mvcc& mvcc = mvcc_of(watcher);
+  const bool is_short = truth_.has_redis_keys(watcher.request.range);
+  return std::max(mvcc.facts().compacted, is_short ? mvcc.redis_history().released() : Revision())
+      .value;
+}
+
 void Watchers::take_compacted(Watcher& watcher, std::uint64_t compacted) {
-  if (compacted > mvcc_of(watcher).facts().compacted.value || compacted <= watcher.covered + 1) {
+  if (compacted > history_begins(watcher) || compacted <= watcher.covered + 1) {
     return broken(watcher, "was canceled for a compaction to " + std::to_string(compacted) +
                                ", having had all up to " + std::to_string(watcher.covered));
   }

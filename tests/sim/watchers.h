@@ -26,12 +26,13 @@
 #include "cp/state/mvcc.h"
 #include "tests/sim/cluster.h"
 #include "tests/sim/history_check.h"
+#include "tests/sim/truth_keeper.h"
 
 namespace capstan::sim {
 
 class Watchers {
  public:
-  explicit Watchers(Cluster& cluster);
+  Watchers(Cluster& cluster, const TruthKeeper& truth);
 
   void start();
   // From here on nobody loses patience, and everybody asks for progress until `final` is reached.
@@ -79,10 +80,13 @@ class Watchers {
   void take_events(Watcher& watcher, std::vector<WatchEvent> events);
   void take_compacted(Watcher& watcher, std::uint64_t compacted);
   const cp::Mvcc& mvcc_of(const Watcher& watcher);
+  // The first revision that the node must still have of the watcher's keys.
+  std::uint64_t history_begins(const Watcher& watcher);
   void lose_patience(Watcher& watcher);
   void broken(const Watcher& watcher, const std::string& what);
 
   Cluster& cluster_;
+  const TruthKeeper& truth_;
   Rng& rng_;
   std::vector<std::unique_ptr<Watcher>> all_;
   std::uint64_t final_ = 0;  // 0: not finishing yet

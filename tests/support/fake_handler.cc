@@ -275,6 +275,10 @@ Reply FakeHandler::reply_to(const Request& request) {
   if (const auto bad = check_request(request.body)) {
     return refused(bad->reason, "refused: " + bad->detail + ". Not applied.");
   }
+  const auto* condition = std::get_if<TxnRequest>(&request.body);
+  if (mode == Mode::kAp && condition != nullptr && !condition->compare.empty()) {
+    return refused(Reason::kNotInAp, "refused: compare-and-set requires CP mode. Not applied.");
+  }
   Reply reply;
   reply.mode = mode;
   reply.epoch = Epoch{1};

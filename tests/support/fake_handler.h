@@ -26,6 +26,7 @@ class FakeHandler final : public net::Handler, public net::AdminHandler {
   bool lab_allowed = true;
   Mode mode = Mode::kCp;
   bool changes_mode = false;
+  Mode mode_of(ByteView /*key*/) const override { return mode; }
   std::int64_t now = 1'000'000;  // ms, for keys that end by themselves
 
   // Keys in a slice of a long range; 0: there are none. Every other time there is nothing now,

@@ -67,10 +67,11 @@ const std::map<std::string, Names> kMayInclude = {
     {"app", {"lab/commands"}},
 };
 
-// Two folders only group the files of their parents.
+// Three folders only group the files of their parents.
 std::string layer_of(const std::string& file) {
   const fs::path folder = fs::path(file).parent_path();
-  return folder == "cp/state/pages" || folder == "datatypes/legacy" ? folder.parent_path() : folder;
+  const Names groups{"cp/state/pages", "datatypes/legacy", "node/machine/cache"};
+  return groups.contains(folder) ? folder.parent_path() : folder;
 }
 
 bool may_include(const std::string& folder, const std::string& other) {

@@ -41,7 +41,7 @@ TEST_CASE("write batch: the stored bytes do not change") {
   cp::WriteBatchBuilder builder;
   builder.add_put("k", "v");
   builder.add({{"incr", "n"}});
-  CHECK(batch_with(builder.batch().writes).ends_with("\x18\x15\x1b\x0d\0\1k\1v\2\4incr\1n"sv));
+  CHECK(batch_with(builder.batch().writes).ends_with("\x1c\x15\x1b\x0d\0\1k\1v\2\4incr\1n"sv));
 }
 
 TEST_CASE("write batch: a member decodes only what it can apply") {

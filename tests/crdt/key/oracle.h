@@ -95,6 +95,8 @@ class Oracle {
   // The caller must settle the node first.
   void run(Node& node, const Call& call, std::int64_t now);
   void settle(Node& node, KeyClock clock);
+  // An eviction is an expiry whose deadline has passed on every clock.
+  void evict(Node& node, KeyClock clock) { expire(node, Event(), Events(node.known), clock); }
   void receive(Node& node, const Events& theirs, KeyClock clock);
   // An old copy can renew what the others have collected. Only in such a history does the
   // oracle need to know what garbage collection has deleted.

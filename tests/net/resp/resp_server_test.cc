@@ -67,12 +67,14 @@ TEST_CASE("resp: an oversized command fails, aborts its MULTI and leaves the con
   // The discarded bytes look like commands, and must not run.
   std::string value;
   while (value.size() < 1'000'000) value += "set injected 1\r\n";
+  std::string oversized;
+  while (oversized.size() <= kValueBytesMax) oversized += value;
   std::string many_args = "*1000001\r\n" + bulk("del");
   for (int i = 0; i < 1'000'000; ++i) many_args += bulk("k");
   std::string many_values = "*24\r\n" + bulk("rpush") + bulk("l");
   for (int i = 0; i < 22; ++i) many_values += bulk(value);
   for (const std::string& command :
-       {"*4\r\n" + bulk("set") + bulk("k") + bulk(value + value) + bulk("get"), many_args,
+       {"*4\r\n" + bulk("set") + bulk("k") + bulk(oversized) + bulk("get"), many_args,
         many_values}) {
     for (const std::size_t piece : {std::size_t{65'521}, 2 * command.size()}) {
       RespScript script;
@@ -167,8 +169,10 @@ TEST_CASE("resp: a pipeline submits one command that combines collections at a t
   for (const DataCommand& command : data_commands()) {
     if (command.kind != DataCommand::Kind::kGathers) continue;
     ++tried;
-    const std::string alone =
-        std::string(command.name) + (command.first_key == 1 ? " to a b\r\n" : " to 2 a b\r\n");
+    const std::string alone = command.name == "bitop" ? "bitop or to a b\r\n"
+                              : command.first_key == 1
+                                  ? std::string(command.name) + " to a b\r\n"
+                                  : std::string(command.name) + " to 2 a b\r\n";
     for (const std::string& request : {alone, "multi\r\nincr n\r\n" + alone + "exec\r\n"}) {
       for (const Mode mode : {Mode::kCp, Mode::kAp}) {
         INFO(request, static_cast<int>(mode));
@@ -373,7 +377,8 @@ TEST_CASE("resp: SCAN goes through all keys once, from connection to connection"
   CHECK(calls == 4);
   // Nobody looks where nothing can match.
   CHECK(script.say("scan 0 match o* count 1") == "*2\r\n$1\r\n0\r\n*1\r\n$5\r\nother\r\n");
-  CHECK(script.say("scan 999").starts_with("-ERR invalid cursor"));
+  CHECK(script.say("scan 999 count 100") == script.say("scan 0 count 100"));
+  CHECK(script.say("scan -1").starts_with("-ERR invalid cursor"));
   CHECK(script.say("scan 0 count 0") == "-ERR syntax error\r\n");
   CHECK(script.say("scan 0 type list count 100") == "*2\r\n$1\r\n0\r\n*0\r\n");
 }

@@ -75,7 +75,8 @@ TEST_CASE("resp: a stream that makes no sense is refused as soon as that can be 
   CHECK(error_of("*1\r\nP") == "ERR Protocol error: expected '$', got 'P'");
   CHECK(error_of("*1\r\n$-1\r\n") == "ERR Protocol error: invalid bulk length");
   CHECK(error_of("*1\r\n$" + std::to_string(kRequestBytesMax + 1) + "\r\n", Found::kTooLarge) ==
-        "ERR Protocol error: invalid bulk length; the limit is 1572864 bytes");
+        "ERR Protocol error: invalid bulk length; the limit is 1572864 bytes "
+        "(--max-request-bytes)");
   CHECK(error_of("get \"k\r\n") == "ERR Protocol error: unbalanced quotes in request");
   CHECK(error_of("get \"k\"k\r\n") == "ERR Protocol error: unbalanced quotes in request");
   CHECK(error_of(std::string(kRespLineBytesMax, 'x')) ==
