@@ -6,6 +6,7 @@
 #   integration  starts nodes or other programs
 #   quick        in `./run test`: the unit suites, the short simulations and `process_sample`
 #   long, mutants, fuzz, deploy-tools   only in `./run test all`
+#   fresh        only in `./run test fresh`
 #   apps         only in `./run test apps` and `./run test apps-large`
 #   machines     only in `./run test machines`
 #   production   only in `./run test soak`
@@ -351,7 +352,11 @@ file(GLOB scripts RELATIVE ${CMAKE_CURRENT_SOURCE_DIR} CONFIGURE_DEPENDS
   tools/*_test.py pages/*_test.py)
 foreach(script IN LISTS scripts)
   string(REGEX REPLACE "_test\\.py$" "" name ${script})
-  capstan_suite(${name} LABELS unit fast EXIT_CODE COMMAND ${python} ${root}/tests/${script})
+  set(labels unit fast)
+  if(name STREQUAL tools/schedule)  # it configures the sanitizer builds
+    set(labels integration)
+  endif()
+  capstan_suite(${name} LABELS ${labels} EXIT_CODE COMMAND ${python} ${root}/tests/${script})
 endforeach()
 
 # ---- Simulations and mutants
@@ -396,6 +401,11 @@ capstan_suite(sim/ap_salvage_500 LABELS simulation long SECONDS 40 EXIT_CODE
   COMMAND $<TARGET_FILE:sim> --mode=ap --with=damage,salvage_crash --count=500 --jobs=${cores})
 capstan_suite(ap/schedules_50000 LABELS simulation long SECONDS 100 EXIT_CODE
   COMMAND $<TARGET_FILE:ap_schedules> 1 50000)
+foreach(mode cp ap)
+  capstan_suite(fresh/${mode} SECONDS 3600
+    COMMAND ${python} ${root}/tools/fresh_seeds.py $<TARGET_FILE:sim> ${mode} --jobs=${cores})
+  set_tests_properties(fresh/${mode} PROPERTIES RUN_SERIAL ON TIMEOUT 604800)  # it has its own limit
+endforeach()
 capstan_suite(planted/sim LABELS mutants SECONDS 900
   COMMAND sh ${root}/tests/sim/mutants.sh $<TARGET_FILE:sim_planted> ${cores})
 

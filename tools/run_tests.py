@@ -7,6 +7,7 @@ tiers:
   functional   quick and remaining; large loops and matrices are sampled
   long         long simulations, and the sampled suites in full
   bugs         mutants, which the simulator must detect
+  fresh        an hour of simulations from a new seed in each mode, or CAPSTAN_FRESH_MINUTES
   address-unit unit tests and a short simulation under ASan and UBSan
   address      address-unit, and integration tests against instrumented nodes
   thread       multithreaded code under ThreadSanitizer
@@ -17,7 +18,7 @@ tiers:
   machines     power loss, systemd and arm64 in qemu, and the image under buildah; needs root
   soak         two hours of load, faults and maintenance in each mode
   release      functional, long and bugs
-  all          everything except apps, apps-large, machines and soak
+  all          everything except fresh, apps, apps-large, machines and soak
 
 Arguments after -- go to CTest, for example: ./run test -- -R '^cp/'
 Without a tier, they select from all functional suites.
@@ -25,6 +26,7 @@ Without a tier, they select from all functional suites.
 
 import argparse
 import os
+import re
 import shlex
 import subprocess
 import sys
@@ -33,6 +35,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from xml.etree import ElementTree
 
+from shards import Shard, list_suites
 from suite_result import SKIP_EXIT_CODE, Counts, cpu_seconds, last_counts, skip_reasons
 
 ROOT = Path(__file__).resolve().parent.parent
@@ -69,6 +72,7 @@ TIERS = {
     "functional": [optimised("all")],
     "long": [optimised("all")],
     "bugs": [optimised("mutants")],
+    "fresh": [optimised("sim")],
     "deploy": [optimised("capstan")],
     "apps": [optimised("capstan")],
     "apps-large": [optimised("capstan")],
@@ -85,7 +89,7 @@ GROUPS = {
     "release": ["functional", "long", "bugs"],
     "address": ["address-unit", "address-integration"],
     "all": [tier for tier in TIERS if tier not in
-            ("fast", "quick", "remaining", "apps", "apps-large", "machines", "soak")],
+            ("fast", "quick", "remaining", "fresh", "apps", "apps-large", "machines", "soak")],
 }
 
 
@@ -126,7 +130,8 @@ def add_up(report: Path, logs: Path) -> tuple[Counts, list[str]]:
     return total, notes
 
 
-def run_tier(tier: str, ctest_arguments: list[str]) -> tuple[Counts, list[str]]:
+def run_tier(tier: str, ctest_arguments: list[str],
+             shard: Shard | None) -> tuple[Counts, list[str]]:
     packages = tier.removesuffix("-large")
     has_packages = (ROOT / f"tools/packages/{packages}.txt").exists()
     if has_packages and subprocess.call(["sh", "tools/packages.sh", packages], cwd=ROOT) != 0:
@@ -138,6 +143,10 @@ def run_tier(tier: str, ctest_arguments: list[str]) -> tuple[Counts, list[str]]:
     for build in builds:
         if subprocess.call(build.command(), cwd=ROOT) != 0:
             return Counts(failed=1), [f"FAILED   the build in {build.directory}/"]
+    if shard is not None:
+        suites = shard.select(list_suites(ROOT, "--preset", tier, *ctest_arguments))
+        names = "|".join(re.escape(suite.name) for suite in suites)
+        ctest_arguments = [*ctest_arguments, "-R", f"^({names})$"]
     logs = ROOT / TIERS[tier][-1].directory / "test-logs"
     logs.mkdir(exist_ok=True)
     report = logs / f"{tier}.xml"
@@ -158,6 +167,8 @@ def main() -> int:
                                      formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("tier", nargs="*", default=["functional" if "--" in sys.argv else "quick"])
     parser.add_argument("--build-only", action="store_true", help="build the tiers and run nothing")
+    parser.add_argument("--shard", type=Shard.parse, metavar="I/N",
+                        help="run part I of N parts of similar duration")
     split = [*sys.argv, "--"].index("--")
     options = parser.parse_args(sys.argv[1:split])
     names = options.tier
@@ -174,7 +185,7 @@ def main() -> int:
     summary = []
     for tier in tiers:
         started = time.monotonic()
-        counts, notes = run_tier(tier, sys.argv[split + 1:])
+        counts, notes = run_tier(tier, sys.argv[split + 1:], options.shard)
         summary.append(f"tier {tier} ({time.monotonic() - started:.0f} s): {counts}")
         summary += [f"  {note}" for note in notes]
         total += counts

@@ -5,8 +5,6 @@ on:
     branches: [main]
     tags: ['**']
   pull_request:
-  schedule:
-    - cron: '0 3 * * 0'
   workflow_dispatch:
 
 permissions:
@@ -32,7 +30,7 @@ jobs:
           - name: tests
             debian: 12
             preset: ci
-            command: ${{ github.event_name == 'schedule' && './run test all' || '.ci/run remaining' }}
+            command: .ci/run remaining
           - name: sanitizer
             debian: 12
             preset: ci
