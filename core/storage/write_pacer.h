@@ -23,16 +23,15 @@ class WritePacer {
     unsubmitted_ = (is_due ? 0 : unsubmitted_) + bytes;
     return !is_due ||
            ::sync_file_range(fd, 0, 0, SYNC_FILE_RANGE_WAIT_BEFORE | SYNC_FILE_RANGE_WRITE) == 0 ||
-           !is_supported(fd);
+           is_unsupported(errno);
   }
 
  private:
-  // A call without flags does no I/O. It fails only if a kernel or sandbox lacks the system call.
-  static bool is_supported(int fd) {
-    const int error = errno;
-    const bool supported = ::sync_file_range(fd, 0, 0, 0) == 0;
-    errno = error;
-    return supported;
+  // A kernel, sandbox or file system can lack the call or some of its flags. Writeback reports
+  // none of these errors.
+  static bool is_unsupported(int error) {
+    return error == ENOSYS || error == EOPNOTSUPP || error == EINVAL || error == ESPIPE ||
+           error == EPERM;
   }
 
   std::size_t unsubmitted_ = 0;

@@ -68,8 +68,15 @@ TEST_CASE("lmdb pacing: a failed writeback fails the commit") {
     REQUIRE_FALSE(status);
     CHECK((status.error().code == ErrorCode::kNoSpace) == (error == ENOSPC));
     CHECK_FALSE(base->get(Space::kCell, "100000").value());
-    // A kernel without the system call is no error.
-    CHECK(commit_with(*base, 900, [](int, unsigned) { return ENOSYS; }));
+  }
+}
+
+// gVisor accepts a call without flags, but not the flags of the pacer.
+TEST_CASE("lmdb pacing: a system without the call commits unpaced") {
+  for (const int error : {ENOSYS, EOPNOTSUPP, EINVAL, EPERM}) {
+    const test::TempDir directory;
+    const auto base = open_lmdb_base(directory.path()).value();
+    REQUIRE(commit_with(*base, 900, [&](int, unsigned flags) { return flags != 0 ? error : 0; }));
     CHECK(base->get(Space::kCell, "100000").value());
   }
 }
