@@ -8,6 +8,7 @@
 #include <cerrno>
 #include <ctime>
 #include <fstream>
+#include <openssl/x509v3.h>
 #include <system_error>
 #include <utility>
 
@@ -90,18 +91,49 @@ std::string text_of(const ASN1_TIME* time) {
   return text.data();
 }
 
+bool has_expired(const X509* certificate) {
+  return X509_cmp_current_time(X509_get0_notAfter(certificate)) < 0;
+}
+
+bool is_premature(const X509* certificate) {
+  return X509_cmp_current_time(X509_get0_notBefore(certificate)) > 0;
+}
+
+// The leaf and the intermediates that a peer needs to verify it. A chain file can also hold a root,
+// which the peer replaces with its own copy, or an old copy of a renewed intermediate.
+std::vector<X509*> verification_path(const std::vector<CertificatePtr>& chain) {
+  std::vector<X509*> path{chain.front().get()};
+  for (;;) {
+    X509* issuer = nullptr;
+    for (const CertificatePtr& each : chain) {
+      if (X509_check_issued(each.get(), path.back()) != X509_V_OK) continue;
+      if (issuer == nullptr || has_expired(issuer) || is_premature(issuer)) issuer = each.get();
+    }
+    if (issuer == nullptr || std::ranges::count(path, issuer) > 0 ||
+        X509_check_issued(issuer, issuer) == X509_V_OK) {
+      return path;
+    }
+    path.push_back(issuer);
+  }
+}
+
 Status use_pair(SSL_CTX* ssl, const TlsFile& certificate, const TlsFile& key_file) {
   Result<std::vector<CertificatePtr>> chain = certificates(certificate);
   if (!chain) return std::unexpected(chain.error());
   Result<KeyPtr> key = private_key(key_file);
   if (!key) return std::unexpected(key.error());
   X509* const own = chain->front().get();
-  if (X509_cmp_current_time(X509_get0_notAfter(own)) < 0) {
-    return unfit(certificate, "expired on " + text_of(X509_get0_notAfter(own)) + "; renew it.");
-  }
-  if (X509_cmp_current_time(X509_get0_notBefore(own)) > 0) {
-    return unfit(certificate, "is not valid before " + text_of(X509_get0_notBefore(own)) +
-                                  "; check the system clock.");
+  for (const X509* each : verification_path(*chain)) {
+    const std::string subject = each == own ? "" : "contains an intermediate certificate that ";
+    if (has_expired(each)) {
+      return unfit(certificate,
+                   subject + "expired on " + text_of(X509_get0_notAfter(each)) + "; renew it.");
+    }
+    if (is_premature(each)) {
+      return unfit(certificate, subject + "is not valid before " +
+                                    text_of(X509_get0_notBefore(each)) +
+                                    "; check the system clock.");
+    }
   }
   if (X509_check_private_key(own, key->get()) != 1) {
     return unfit(key_file, "does not match the certificate in " + named(certificate) +

@@ -74,6 +74,17 @@ Authority::Authority(const std::string& common_name) : state_(std::make_unique<S
   X509_sign(s.certificate, s.key, EVP_sha256());
 }
 
+Authority::Authority(const Authority& issuer, const CertificateWish& wish)
+    : state_(std::make_unique<State>()) {
+  State& s = *state_;
+  s.key = EVP_EC_gen("P-256");
+  s.certificate = begin(s.key, wish.common_name, wish.valid_from_seconds, wish.valid_to_seconds);
+  X509_set_issuer_name(s.certificate, X509_get_subject_name(issuer.state_->certificate));
+  extend(s.certificate, s.certificate, NID_basic_constraints, "critical,CA:TRUE");
+  extend(s.certificate, s.certificate, NID_subject_key_identifier, "hash");
+  X509_sign(s.certificate, issuer.state_->key, EVP_sha256());
+}
+
 Authority::~Authority() {
   X509_free(state_->certificate);
   EVP_PKEY_free(state_->key);

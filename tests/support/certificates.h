@@ -20,6 +20,8 @@ struct CertificateWish {
 class Authority {
  public:
   explicit Authority(const std::string& name);
+  // An intermediate authority.
+  Authority(const Authority& issuer, const CertificateWish& wish);
   ~Authority();
   Authority(const Authority&) = delete;
 

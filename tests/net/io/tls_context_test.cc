@@ -105,6 +105,29 @@ TEST_CASE("tls files: what does not fit is said with its flag, the cause and the
   }
 }
 
+TEST_CASE("tls files: each intermediate on the path of the leaf must be valid") {
+  const Files files;
+  const std::string chain = files.path("server.pem"), one = files.path("one.pem");
+  const auto write_chain = [&](const test::CertificateWish& upper_wish,
+                               const test::CertificateWish& lower_wish) {
+    const test::Authority upper(files.authority, upper_wish), lower(upper, lower_wish);
+    const test::Authority unused(files.authority, {.common_name = "old", .valid_to_seconds = -60});
+    lower.issue(chain, files.path("server.key"));
+    for (const test::Authority* each : {&unused, &upper, &lower, &files.authority}) {
+      each->write(one);
+      std::ofstream(chain, std::ios::app) << std::ifstream(one).rdbuf();
+    }
+  };
+  write_chain({.common_name = "a"}, {.common_name = "b"});
+  CHECK(TlsContext::load(files.server()));
+  write_chain({.common_name = "a"}, {.common_name = "b", .valid_to_seconds = -60});
+  CHECK(refusal(files.server()).contains("an intermediate certificate that expired on 2"));
+  write_chain({.common_name = "a", .valid_to_seconds = -60}, {.common_name = "b"});
+  CHECK(refusal(files.server()).contains("an intermediate certificate that expired on 2"));
+  write_chain({.common_name = "a", .valid_from_seconds = 600}, {.common_name = "b"});
+  CHECK(refusal(files.server()).contains("an intermediate certificate that is not valid before"));
+}
+
 TEST_CASE("tls files: replaced ones are used by new connections, the old ones go on") {
   set_trace_level(Level::kOff);
   const Files files;
