@@ -44,8 +44,8 @@ foreach(part cjson bitop c++)
   find_library(LUA_ARCHIVE_${part} liblua5.1-${part}.a REQUIRED)
   target_link_libraries(capstan_lua INTERFACE ${LUA_ARCHIVE_${part}})
 endforeach()
-# See net/script/lua_math.cc and net/script/lua_charges.cc.
-foreach(name __sprintf_chk strcoll _Z10luaO_str2dPKcPd _Z12luaS_newlstrP9lua_StatePKcm
+# See lua_math.cc, lua_numbers.cc and lua_charges.cc in net/script.
+foreach(name __sprintf_chk strcoll strtod _Z10luaO_str2dPKcPd _Z12luaS_newlstrP9lua_StatePKcm
     _Z9luaH_nextP9lua_StateP5TableP10lua_TValue _Z12luaD_precallP9lua_StateP10lua_TValuei)
   target_link_libraries(capstan_lua INTERFACE -Wl,--wrap=${name},-u,__wrap_${name})
 endforeach()

@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "core/util/sliced_task.h"
+#include "engine/empty_keys.h"
 #include "engine/request_check.h"
 #include "engine/request_keys.h"
 #include "engine/request_traits.h"
@@ -79,10 +80,17 @@ std::expected<TxnResult*, std::string> ScriptHost::call() {
   if (writes && read_only_) {
     return std::unexpected("ERR Write commands are not allowed from read-only scripts.");
   }
-  if (const auto why = check_script_command(body, budget.limits())) {
-    return std::unexpected(refuse(why->reason, "refused: " + why->detail));
+  std::optional<Refusal> invalid = check_script_command(body, budget.limits());
+  std::optional<EmptyKeys> empty_keys;
+  if (invalid && invalid->reason == Reason::kKeyMissing && !writes && version_5()) {
+    empty_keys.emplace(command());
+    empty_keys->make_valid();
+    invalid = check_script_command(body, budget.limits());
+    empty_keys->restore();
   }
+  if (invalid) return std::unexpected(refuse(invalid->reason, "refused: " + invalid->detail));
   if (auto error = permission_error(body)) return std::unexpected(*std::move(error));
+  if (empty_keys) empty_keys->make_absent(environment_.rules().of(first_key_of(script_)).prefix);
   check_keyspace(body, writes);
   if (aborted()) return std::unexpected("");
   if (const auto why = refuse_type(environment_.rules(), body)) {
@@ -99,6 +107,7 @@ std::expected<TxnResult*, std::string> ScriptHost::call() {
   const std::uint64_t held = budget.held();
   result_.responses.clear();
   store_.execute(command(), writes, result_);
+  if (empty_keys) empty_keys->restore_in(result_);
   budget.release_to(held);  // the interpreter counts what the script keeps
   budget.check_results(result_);
   if (aborted()) return std::unexpected("");

@@ -173,6 +173,11 @@ std::string error_text(lua_State* lua, ByteView source) {
          ", on @user_script:" + std::to_string(LuaSandbox::of(lua).error_line()) + '.';
 }
 
+LuaSandbox::Rules rules_of(const ScriptHost& host) {
+  if (host.version_5()) return LuaSandbox::Rules::kVersion5;
+  return host.version_4() ? LuaSandbox::Rules::kVersion4 : LuaSandbox::Rules::kVersion3;
+}
+
 // A failed compilation is not cached, so it counts by the size of the source.
 DataResult refuse_source(const ScriptCall& call, ScriptHost& host, const CompileError& error) {
   RequestBudget& budget = host.budget();
@@ -197,7 +202,7 @@ std::optional<std::string> compile_error(ByteView source) {
   // A compilation is never suspended, so the Raft group does not miss its sandbox.
   const auto sandbox = LuaSandbox::borrow(LuaSandbox::User::kRaftGroup);
   if (!sandbox) return std::string("ERR ") + kNoSandbox;
-  const auto loaded = sandbox->load(source, true);
+  const auto loaded = sandbox->load(source, LuaSandbox::Rules::kVersion5);
   return loaded ? std::nullopt : std::optional("ERR " + (kCompileError + loaded.error().text));
 }
 
@@ -215,7 +220,7 @@ DataResult interpret(const ScriptCall& call, ScriptHost& host) {
     host.abort(Reason::kOverloaded, kNoSandbox);
     return {};
   }
-  const auto loaded = sandbox->load(call.source, host.version_4(), call.shared);
+  const auto loaded = sandbox->load(call.source, rules_of(host), call.shared);
   if (!loaded) return refuse_source(call, host, loaded.error());
   sandbox->limit_steps(host.budget().instructions(), host.budget().instructions_max());
   if (host.version_4()) sandbox->charge_later(100 + call.source.size() / 16);  // for the image

@@ -17,6 +17,9 @@ constexpr std::size_t kValueBytes = 16, kNodeBytes = 40;
 struct StateLayout {
   std::array<char, 16> header;
   const char* stack_top;
+  std::array<const void*, 8> other_pointers;
+  int stack_size, call_slots;
+  std::uint16_t c_calls;
 };
 struct TableLayout {
   std::array<char, 11> header;
@@ -59,6 +62,12 @@ void* charged_intern(lua_State* lua, const char* text,
 bool has_hash_part(lua_State* lua, int index) {
   const auto* table = static_cast<const TableLayout*>(lua_topointer(lua, index));
   return LuaSandbox::running_at(std::bit_cast<const void*>(table->nodes)) != nullptr;
+}
+
+// Lua passes both limits only to run the error handler.
+bool exceeds_call_depth(lua_State* lua) {
+  const auto* state = reinterpret_cast<const StateLayout*>(lua);
+  return state->call_slots > LUAI_MAXCALLS || state->c_calls > LUAI_MAXCCALLS;
 }
 
 // A traversal skips the empty slots of a table one by one.

@@ -306,6 +306,13 @@ void redirect_function(lua_State* lua, const char* name, lua_CFunction function)
   lua_pop(lua, 1);
 }
 
+int open_portable_base(lua_State* lua) {
+  luaopen_base(lua);
+  lua_pop(lua, 1);  // the coroutine library
+  redirect_function(lua, "tonumber", convert_to_number);
+  return 1;
+}
+
 int open_ordered_math(lua_State* lua) {
   luaopen_math(lua);
   redirect_function(lua, "fmod", divide_in_order);  // math.mod is the same closure
@@ -384,7 +391,7 @@ constexpr Guard kMath[] = {{"abs"},   {"ceil"}, {"deg"},      {"floor"}, {"fmod"
 }  // namespace
 
 void open_standard_library(lua_State* lua, bool with_math) {
-  open_guarded(lua, luaopen_base, kBase);
+  open_guarded(lua, open_portable_base, kBase);
   lua_register(lua, "ipairs", each_element);
   lua_register(lua, "pcall", protected_call);
   lua_register(lua, "xpcall", call_with_handler);

@@ -148,7 +148,7 @@ LuaSandbox* LuaSandbox::running_at(const void* address) {
 
 const LuaArena::Image& LuaSandbox::library_image(bool with_math_and_codecs) {
   LuaArena::Image& image =
-      library_images_[(version_4_ ? 2U : 0U) + (with_math_and_codecs ? 1U : 0U)];
+      library_images_[(version_4() ? 2U : 0U) + (with_math_and_codecs ? 1U : 0U)];
   if (!image.spans.empty()) return image;
   arena_.restore(blank_image_);
   run_ = {};
@@ -163,7 +163,7 @@ std::expected<LuaSandbox::Compiled, CompileError> LuaSandbox::compile(ByteView s
   const auto text = prepare_source(source);
   if (!text) return std::unexpected(text.error());
   arena_.restore(
-      library_image(may_use_math_or_codecs(source) || (version_4_ && source.contains("struct"))));
+      library_image(may_use_math_or_codecs(source) || (version_4() && source.contains("struct"))));
   run_ = {};
   lua_gc(lua_, LUA_GCSTOP, 0);  // the parser of Lua 5.1.5 does not protect the chunk's name
   if (luaL_loadbuffer(lua_, text->data(), text->size(), "@user_script") != 0) {
@@ -175,15 +175,15 @@ std::expected<LuaSandbox::Compiled, CompileError> LuaSandbox::compile(ByteView s
   lua_gc(lua_, LUA_GCCOLLECT, 0);
   lua_gc(lua_, LUA_GCSETPAUSE, pause);
   // Every run would otherwise rehash a table that is nearly full.
-  if (version_4_) reserve_strings(lua_, std::min<std::size_t>(8 + source.size() / 64, 256));
+  if (version_4()) reserve_strings(lua_, std::min<std::size_t>(8 + source.size() / 64, 256));
   set_hook();
   return Compiled{
-      std::string(source), arena_.image(), version_4_, {.largest_block = run_.largest_block}};
+      std::string(source), arena_.image(), rules_, {.largest_block = run_.largest_block}};
 }
 
-std::expected<lua_State*, CompileError> LuaSandbox::load(ByteView source, bool version_4,
+std::expected<lua_State*, CompileError> LuaSandbox::load(ByteView source, Rules rules,
                                                          const std::shared_ptr<const void>& owner) {
-  version_4_ = version_4;
+  rules_ = rules;
   rand48.reset();
   std::uint64_t& hash = likely_hashes_[source.size() % likely_hashes_.size()];
   auto cached = cache_.find(hash);
@@ -193,7 +193,7 @@ std::expected<lua_State*, CompileError> LuaSandbox::load(ByteView source, bool v
     cached = cache_.find(hash);
   }
   if (cached == cache_.end() || (!is_known && cached->second.source != source) ||
-      cached->second.version_4 != version_4) {
+      cached->second.rules != rules) {
     auto compiled = compile(source);
     if (!compiled) return std::unexpected(std::move(compiled.error()));
     if (cached_bytes_ > kCacheBytesMax) {
@@ -219,9 +219,11 @@ int LuaSandbox::note_error(lua_State* lua) {
     if (level == LUAI_MAXCCALLS) break;  // each tail call counts as a level
   }
   run.error_line = std::max(frame.currentline, 1);
-  if (lua_type(lua, 1) == LUA_TSTRING && check_text(lua, 1).ends_with("stack overflow")) {
-    run.stopped = kTooDeep;
-  }
+  // Older log entries must be refused again if they were refused for their text.
+  const bool is_too_deep = of(lua).version_5() ? exceeds_call_depth(lua)
+                                               : lua_type(lua, 1) == LUA_TSTRING &&
+                                                     check_text(lua, 1).ends_with("stack overflow");
+  if (is_too_deep) run.stopped = kTooDeep;
   return 1;
 }
 

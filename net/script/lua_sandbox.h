@@ -37,6 +37,8 @@ class LuaSandbox {
   };
   // The Raft group cannot refuse a committed script, so one sandbox of a thread is kept for it.
   enum class User : bool { kRaftGroup, kOther };
+  // By the cluster version of the request.
+  enum class Rules : std::uint8_t { kVersion3, kVersion4, kVersion5 };
   // Creates that sandbox. Returns false if the process has no memory for it.
   static bool reserve();
   // Takes an idle sandbox of this thread. Several groups can each have a suspended script.
@@ -50,9 +52,10 @@ class LuaSandbox {
 
   // Starts a run, with the script as the only value on the stack. The error is the compiler's.
   // `owner` keeps `source` unchanged. Its later runs then need not read the source.
-  std::expected<lua_State*, CompileError> load(ByteView source, bool version_4,
+  std::expected<lua_State*, CompileError> load(ByteView source, Rules rules,
                                                const std::shared_ptr<const void>& owner = {});
-  bool version_4() const { return version_4_; }
+  bool version_4() const { return rules_ >= Rules::kVersion4; }
+  bool version_5() const { return rules_ >= Rules::kVersion5; }
   // lua_pcall() with a handler that notes error_line(). Returns false after an error.
   bool protected_call(int arguments, int results);
   int error_line() const { return run_.error_line; }
@@ -89,7 +92,7 @@ class LuaSandbox {
   struct Compiled {
     std::string source;
     LuaArena::Image image;
-    bool version_4;
+    Rules rules;
     Run run;
     std::weak_ptr<const void> owner = {};  // of a copy of the source
   };
@@ -109,7 +112,8 @@ class LuaSandbox {
   LuaArena arena_;
   Run run_;
   lua_State* lua_ = nullptr;
-  bool is_reserved_ = false, version_4_ = false;
+  bool is_reserved_ = false;
+  Rules rules_ = Rules::kVersion3;
   LuaArena::Image blank_image_;
   std::array<LuaArena::Image, 4> library_images_;      // without a script; built on demand
   std::unordered_map<std::uint64_t, Compiled> cache_;  // by the hash of the source
@@ -123,11 +127,16 @@ ByteView check_text(lua_State* lua, int index);
 int check_small_integer(lua_State* lua, int index, int absent = 0);
 // False if the table of a running script has only an array part, and thus no string key.
 bool has_hash_part(lua_State* lua, int index);
+// For an error handler: whether the error is an overflow of the Lua stack or the C stack.
+bool exceeds_call_depth(lua_State* lua);
 
 // Interns a string by a hash of all its bytes, and adds the work to `steps` (lua_strings.cc).
 void* intern_fully_hashed(lua_State* lua, ByteView text, std::uint64_t& steps);
 // Grows the string table until it has room for so many more strings.
 void reserve_strings(lua_State* lua, std::size_t count);
+
+// Replaces tonumber() (lua_numbers.cc).
+int convert_to_number(lua_State* lua);
 
 // Each adds to the globals.
 void open_standard_library(lua_State* lua, bool with_math);  // lua_library.cc

@@ -19,7 +19,7 @@ TEST_CASE("Lua sandbox: scripts of equal length keep their results and charges")
   };
   Rng rng(1);
   std::vector<std::shared_ptr<const std::string>> sources(4);
-  std::map<std::pair<std::uint64_t, bool>, std::uint64_t> charges;
+  std::map<std::pair<std::uint64_t, LuaSandbox::Rules>, std::uint64_t> charges;
   for (int run = 0; run < 200; ++run) {
     const auto first = LuaSandbox::borrow(LuaSandbox::User::kOther);
     const auto second = LuaSandbox::borrow(LuaSandbox::User::kOther);
@@ -28,13 +28,13 @@ TEST_CASE("Lua sandbox: scripts of equal length keep their results and charges")
     const std::uint64_t number = 1 + rng.below(3);
     auto& source = sources[number];
     if (!source) source = script(number);
-    const bool version_4 = rng.chance(0.8);
+    const auto rules = static_cast<LuaSandbox::Rules>(rng.below(3));
     lua_State* const lua =
-        sandbox.load(*source, version_4, rng.chance(0.8) ? source : nullptr).value();
+        sandbox.load(*source, rules, rng.chance(0.8) ? source : nullptr).value();
     sandbox.limit_steps(0, 1'000'000);
     REQUIRE(sandbox.protected_call(0, 1));
     CHECK(std::cmp_equal(lua_tointeger(lua, -1), number));
-    CHECK(charges.try_emplace({number, version_4}, sandbox.steps()).first->second ==
+    CHECK(charges.try_emplace({number, rules}, sandbox.steps()).first->second ==
           sandbox.steps());
   }
 }

@@ -111,3 +111,22 @@ return table.concat(out, ' ') .. '|' .. tostring({}) .. '|' .. 0 / 0 .. -(0 / 0)
   string.format('%f %.17g %.17g %.17g', 0 / 0, 1.1 ^ 0.3, math.sin(1e22), 1e17 % 0.7) .. '|' ..
   math.random(1e9)
 """
+
+# The functions of the C library that Lua's archives may import.
+C_LIBRARY = set(" ".join([
+    # The sandbox removes or replaces every caller.
+    "acos asin atan atan2 cos cosh exp log log10 pow rand srand sin sinh tan tanh strtoul clearerr",
+    "clock close difftime dlclose dlerror dlopen dlsym fclose feof ferror fflush fgets fopen fputc",
+    "fputs fread freopen fscanf fseek ftell fwrite getc getenv gmtime localtime mkstemp mktime",
+    "pclose popen remove rename setlocale setvbuf stdin stdout strerror strftime system time",
+    "tmpfile ungetc",
+    # The linker sends the calls to net/script.
+    "sprintf strcoll strtod",
+    # C or IEEE 754 defines the result exactly in the C locale.
+    "__ctype_b_loc __ctype_tolower_loc __ctype_toupper_loc localeconv ceil floor fmod frexp ldexp",
+    "modf sqrt memchr memcmp memcpy memmove memset snprintf vsnprintf strcat strchr strcmp strcpy",
+    "strcspn strlen strncasecmp strncat strncmp strncpy strpbrk strrchr strstr",
+    # A script cannot see the result.
+    "__assert_fail __errno_location __stack_chk_fail __stack_chk_guard abort exit fprintf vfprintf",
+    "stderr malloc realloc free",
+]).split())

@@ -3,15 +3,18 @@
 import hashlib
 import json
 import random
+import re
+import subprocess
 import time
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing
 
 from cluster import (AP_IN_CP, CP_IN_AP, DEFAULT_AP, DEFAULT_CP, NEWEST_VERSION, PLACEMENTS,
-                     Cluster, assert_equal, cluster_case, eventually_equal, main, node_case,
+                     Cluster, assert_equal, case, cluster_case, eventually_equal, main, node_case,
                      wait_until)
-from lua_samples import COMMON, CORRECTED, EXCESSIVE, VARIABLE
+from lua_samples import C_LIBRARY, COMMON, CORRECTED, EXCESSIVE, VARIABLE
 from lua_support import allow_writes, assert_error, comparing, evaluate
+from redis_generator import KEYS, Generator
 from resp_wire import Connection, redis_server
 
 SET = "return redis.call('set', ARGV[1], 'v')"
@@ -34,6 +37,21 @@ def replies_equal_those_of_redis(cluster, placement):
                     ("EVAL", GET, 1), ("EXEC",), ("EVAL", GET, -1), ("EVAL", GET, "x"),
                     ("SCRIPT", "KILL"), ("SCRIPT", "FLUSH"), ("SCRIPT", "EXISTS", digest)]:
                 send(*words)
+
+
+@cluster_case([DEFAULT_CP, DEFAULT_AP], size=1)
+def an_error_is_no_limit_whatever_its_text(cluster, placement):
+    node, = cluster.nodes
+    allow_writes(cluster, placement)
+    texts = {"stack overflow", "C stack overflow", "not enough memory", "error in error handling",
+             *(str(evaluate(node, script)) for _, script in EXCESSIVE[-6:])}
+    with comparing(node) as send:
+        for text in sorted(texts):
+            for script in ("return {pcall(error, ARGV[1])}", "error(ARGV[1])",
+                           "return redis.error_reply(ARGV[1])", "error({err=ARGV[1]})"):
+                for words in [("MULTI",), ("INCR", "n"), ("EVAL", script, 0, text), ("EXEC",),
+                              ("GET", "n")]:
+                    send(*words)
 
 
 @node_case(on="cp")
@@ -67,6 +85,68 @@ def random_structs_are_packed_as_in_redis(node):
         for _ in range(1000):
             numbers = [rng.uniform(-1, 1) * 2 ** rng.randint(0, 62) for _ in range(6)]
             send("EVAL_RO", script, 0, "".join(rng.choices(options, k=6)), *numbers)
+
+
+@node_case(on="cp")
+def numbers_are_parsed_alike_on_every_distribution(node):
+    rng = random.Random(2)
+    with comparing(node) as send:  # Redis on glibc 2.38 or later accepts the prefix 0b
+        for _ in range(1500):
+            parts = [" ", "\t", "-", "+", "0x", "0X", "0", "1", "7", "f", "Z", "\0", ".", "1" * 30]
+            text = "".join(rng.choices(parts, k=rng.randint(0, 4)))
+            send("EVAL_RO", "return tostring(tonumber(ARGV[1], ARGV[2]))", 0, text,
+                 rng.choice([2, 8, 10, 16, 36, 1, 37]))
+    assert_equal(evaluate(node, "return type(tonumber('0b101', 2))"), "nil")
+    for _ in range(400):  # Python divides integers with correct rounding
+        bits = rng.randint(53, 57)
+        digits, exponent = rng.getrandbits(bits) | 1 << (bits - 1), 1022 + bits + rng.randint(0, 1)
+        text = rng.choice([f"0x{digits:x}p-{exponent}", f"{digits * 5**exponent}e-{exponent}"])
+        script = f"""return string.format('%.17g %.17g %.17g', tonumber(ARGV[1]),
+            cjson.decode(ARGV[1]), {digits * 5**exponent}e-{exponent})"""
+        assert_equal([float(word) for word in evaluate(node, script, [], text).split()],
+                     [digits / 2**exponent] * 3)
+
+
+@case
+def every_function_that_lua_imports_is_reviewed():
+    for part in ("c++", "cjson", "bitop"):
+        archive = subprocess.check_output(["c++", f"-print-file-name=liblua5.1-{part}.a"],
+                                          text=True).strip()
+        symbols = subprocess.check_output(["nm", "--undefined-only", archive], text=True)
+        imported = {re.sub(r"^__isoc\d\d_|^__(\w+)_chk$", r"\1", name)
+                    for name in re.findall(r" U (\S+)", symbols)}
+        own = {name for name in imported
+               if re.match("_Z|lua|fpconv_|strbuf_|__cxa_|__gxx_|_Unwind_|_GLOBAL_", name)}
+        assert_equal(sorted(imported - own - C_LIBRARY), [])
+
+
+@cluster_case([DEFAULT_CP, DEFAULT_AP, CP_IN_AP, AP_IN_CP], size=1)
+def a_script_reads_the_empty_key_as_a_missing_key(cluster, placement):
+    node, = cluster.nodes
+    allow_writes(cluster, placement)
+    home = placement.prefix + "k"
+    reads = {entry[0] for entry in node.redis("COMMAND") if "readonly" in entry[2] and entry[3]}
+    generator = Generator(random.Random(3), reads)
+    script = "return {redis.pcall(unpack(ARGV))}"
+    with closing(Connection(node.port)) as connection:
+        def call(words, key):
+            return connection.call(b"EVAL_RO", script.encode(), b"1", home.encode(),
+                                   *[key if word in KEYS else word for word in words])
+        missing, seen = home.encode() + b"-missing", set()
+        for _ in range(1500):
+            words = generator.command()
+            if words[0] == b"touch" or b"" in words or not {*words} & {*KEYS}:
+                continue
+            expected = repr(call(words, missing))
+            if "refused" not in expected:
+                seen.add(words[0])
+                assert_equal((words, repr(call(words, b""))),
+                             (words, expected.replace(missing.decode(), "")))
+    assert {b"get", b"mget", b"hgetall", b"zrange", b"exists"} < seen, seen
+    assert_equal(evaluate(node, "return {redis.pcall('get', '') == false}", [home]), [1])
+    assert_error(evaluate(node, "redis.call('set', KEYS[1], 1) redis.pcall('set', '', 1)", [home]),
+                 "a key is required")
+    assert_equal(node.redis("EXISTS", home), 0)
 
 
 @node_case(on="cp")
