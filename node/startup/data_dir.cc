@@ -1,7 +1,9 @@
 #include "node/startup/data_dir.h"
 
+#include <unistd.h>
+
+#include <array>
 #include <chrono>
-#include <random>
 #include <span>
 #include <utility>
 
@@ -15,13 +17,15 @@ namespace capstan::node {
 namespace {
 
 StoreDraws system_draws() {
-  std::random_device device("getentropy");
-  std::uniform_int_distribution<std::uint64_t> any;
+  // std::random_device may use a CPU instruction, and its other sources depend on the C++ library.
+  std::array<std::uint64_t, 3> random{};
+  const int failed = ::getentropy(random.data(), sizeof random);
+  CAPSTAN_ASSERT(failed == 0);
   // No WAL writes a batch per microsecond, so the time exceeds all earlier positions.
   const auto now = std::chrono::system_clock::now().time_since_epoch();
-  return {.node = {any(device) | 1},
-          .salt = any(device),
-          .incarnation = any(device),
+  return {.node = {random[0] | 1},
+          .salt = random[1],
+          .incarnation = random[2],
           .position_floor = static_cast<std::uint64_t>(now / std::chrono::microseconds(1))};
 }
 
