@@ -11,6 +11,7 @@
 #include <utility>
 
 #include "core/api/key_range.h"
+#include "core/util/shell_word.h"
 #include "engine/request_traits.h"
 #include "net/http/json_api.h"
 #include "net/service/json_text.h"
@@ -64,7 +65,7 @@ std::string keyspace_name(const std::string& prefix) {
 }
 
 std::string keyspace_argument(const std::string& prefix) {
-  return prefix.empty() ? "--default" : printable(prefix);
+  return prefix.empty() ? "--default" : quoted_for_shell(prefix);
 }
 
 std::string kv_request_json(RequestBody body) {

@@ -16,6 +16,7 @@
 #include "cli/commands_orphans.h"
 #include "cli/keyspace_settings.h"
 #include "cli/tables.h"
+#include "core/util/shell_word.h"
 #include "node/config/serve_config.h"
 
 namespace capstan::node {
@@ -253,8 +254,8 @@ int drop(Cli& cli, const KeyspaceRule& rule) {
   const std::string name = printable(rule.prefix);
   const bool loses = rule.mode == Mode::kAp;
   if (loses && !confirmed(cli, rule.prefix)) {
-    return cli.usage("drop deletes every key of an AP keyspace and requires --confirm=" + name +
-                     ". Nothing changed.");
+    return cli.usage("drop deletes every key of an AP keyspace and requires --confirm=" +
+                     quoted_for_shell(rule.prefix) + ". Nothing changed.");
   }
   const KeyspaceRequest request{.action = KeyspaceRequest::Action::kDrop,
                                 .rule = {.prefix = rule.prefix}};
@@ -335,7 +336,7 @@ int drop_orphans(Cli& cli, const KeyspaceRule& rule) {
     return settle_orphans(cli, rule, false);
   }
   return cli.usage("drop-orphans discards acknowledged writes and requires --confirm=" +
-                   printable(word) + ". Nothing changed.");
+                   quoted_for_shell(word) + ". Nothing changed.");
 }
 
 int show(Cli& cli, const KeyspaceRule& rule) {

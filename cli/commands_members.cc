@@ -6,6 +6,7 @@
 #include <utility>
 
 #include "cli/cli.h"
+#include "core/util/shell_word.h"
 
 namespace capstan::node {
 namespace {
@@ -130,7 +131,8 @@ OrExit<void> await_member(Cli& cli, const PeerStatus& member) {
 int remove(Cli& cli, const PeerStatus& member) {
   const std::string name = called(member);
   if (!cli.confirmed(name, "This removes " + name + " permanently. Type its name to confirm:")) {
-    return cli.usage("removal is permanent and requires --confirm=" + name + ". Nothing changed.");
+    return cli.usage("removal is permanent and requires --confirm=" + quoted_for_shell(name) +
+                     ". Nothing changed.");
   }
   MemberChangeRequest request{.action = MemberAction::kRemove, .member = member.id};
   request.force = cli.flags().on("force");

@@ -5,6 +5,7 @@
 
 #include "cli/subcommand.h"
 #include "core/api/request.h"
+#include "core/util/shell_word.h"
 #include "node/config/exit_codes.h"
 #include "node/config/output.h"
 #include "node/config/terminal.h"
@@ -127,7 +128,8 @@ int restore_backup_command(const Invocation& call, const Parsed& flags) {
   report_restore(from, *done, config->data_dir);
   if (!parsed.has("data-dir")) {
     write_text(stderr, "note: --data-dir is not set. Start the node with --data-dir=" +
-                           config->data_dir + "; another directory lacks this data.\n");
+                           quoted_for_shell(config->data_dir) +
+                           "; another directory lacks this data.\n");
   }
   return kExitDone;
 }

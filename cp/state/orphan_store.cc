@@ -27,6 +27,7 @@
 #include "core/util/coding.h"
 #include "core/util/fields.h"
 #include "core/util/limits.h"
+#include "core/util/shell_word.h"
 #include "cp/raft/mutants.h"
 #include "cp/state/keyspace_parts.h"
 #include "cp/state/mvcc_data.h"
@@ -76,7 +77,7 @@ Refusal orphans_remain(const KeyspaceRule& rule) {
   return {Reason::kInvalid, "refused: " + called(rule) +
                                 " has orphans (unreplicated writes from an excluded member). "
                                 "Nothing changed. List them with capstan keyspace orphans " +
-                                (rule.prefix.empty() ? "--default" : rule.prefix) +
+                                (rule.prefix.empty() ? "--default" : quoted_for_shell(rule.prefix)) +
                                 " and resolve them with merge-orphans or drop-orphans."};
 }
 Refusal no_orphans(const KeyspaceRule& rule) {

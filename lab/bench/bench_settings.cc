@@ -7,6 +7,7 @@
 #include <sstream>
 #include <tuple>
 
+#include "core/util/shell_word.h"
 #include "lab/bench/bench_app.h"
 #include "lab/bench/bench_requests.h"
 #include "lab/report/formatted.h"
@@ -476,7 +477,7 @@ void BenchFlags::name_reports() {
     const std::string value = flags_.text(name);
     const std::string flag =
         bare ? name : name + '=' + (value.contains(' ') ? '\'' + value + '\'' : value);
-    settings_.command += " --" + flag;
+    settings_.command += " --" + (bare ? name : name + '=' + quoted_for_shell(value));
     stem += '-' + (name == "workload" || name == "op" ? bench_load_name(plan_) : flag);
   }
   std::ranges::replace_if(stem, [](unsigned char c) { return std::isalnum(c) == 0; }, '-');

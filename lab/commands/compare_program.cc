@@ -8,11 +8,11 @@
 #include <utility>
 
 #include "core/util/escape.h"
+#include "core/util/shell_word.h"
 #include "lab/program/program_answer.h"
 #include "lab/program/program_report.h"
 #include "lab/program/trial_run.h"
 #include "lab/report/figures.h"
-#include "lab/report/shell_word.h"
 #include "lab/run/user_input.h"
 #include "node/config/output.h"
 

@@ -4,8 +4,8 @@
 #include <cmath>
 
 #include "core/util/ascii.h"
+#include "core/util/shell_word.h"
 #include "lab/commands/compare_endpoints.h"
-#include "lab/report/shell_word.h"
 #include "lab/run/user_input.h"
 #include "node/config/addresses.h"
 #include "node/config/terminal.h"

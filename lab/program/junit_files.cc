@@ -4,7 +4,7 @@
 #include <iterator>
 #include <utility>
 
-#include "lab/report/shell_word.h"
+#include "core/util/shell_word.h"
 #include "lab/run/child_process.h"
 
 namespace capstan::lab {

@@ -3,7 +3,7 @@
 #include <algorithm>
 
 #include "core/util/escape.h"
-#include "lab/report/shell_word.h"
+#include "core/util/shell_word.h"
 #include "node/config/terminal.h"
 
 namespace capstan::lab {

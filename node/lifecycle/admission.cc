@@ -4,6 +4,7 @@
 
 #include "core/api/request.h"
 #include "core/util/check.h"
+#include "core/util/shell_word.h"
 #include "node/lifecycle/mutants.h"
 
 namespace capstan::node {
@@ -139,8 +140,8 @@ std::string stranger_text(const Admission& admission, const NamedClaim& ours,
       claimant_text(ours) + " and " + claimant_text(theirs) + " are not members of one cluster: ";
   if (admission.reason == Admission::Reason::kUnknownAddress) {
     return both + judge.name + " does not know " + empty.name + " at " + empty.address +
-           ". If the member has moved, run capstan members update " + empty.name + ' ' +
-           empty.address;
+           ". If the member has moved, run capstan members update " + quoted_for_shell(empty.name) +
+           ' ' + quoted_for_shell(empty.address);
   }
   if (admission.reason == Admission::Reason::kForeignList) {
     return both + empty.name + " lists an address at which " + judge.name +

@@ -7,6 +7,7 @@
 #include "ap/wire/packed.h"
 #include "core/util/coding.h"
 #include "core/util/limits.h"
+#include "core/util/shell_word.h"
 #include "node/machine/mutants.h"
 
 namespace capstan::node {
@@ -190,7 +191,8 @@ std::string KeyspaceSessions::lacking(const ap::Token& token) const {
         rule.mode == Mode::kCp && (!rule.without.empty() || keyspaces.parked(rule) > 0);
     if (aside && seen != token.seen.end() && !is_in_cut(rule.proof, seen->second)) {
       return "Some writes of this session are orphaned because \"" + rule.prefix +
-             "\" switched to CP mode without a member: capstan keyspace orphans " + rule.prefix;
+             "\" switched to CP mode without a member: capstan keyspace orphans " +
+             (rule.prefix.empty() ? "--default" : quoted_for_shell(rule.prefix));
     }
   }
   return {};

@@ -1,6 +1,7 @@
 """Hostile configuration files, the service manager, and programs written for release 0.1.0."""
 
 import json
+import re
 import subprocess
 import xml.dom.minidom
 
@@ -23,6 +24,33 @@ def limited(cluster, *arguments):
     return subprocess.run(["prlimit", "--as=2000000000", cluster.program, *arguments],
                           cwd=cluster.directory, env=cluster.environment(), capture_output=True,
                           text=True, timeout=DEADLINE)
+
+
+def through_shell(words):
+    """Returns the arguments that a shell makes of a part of a printed command."""
+    output = subprocess.check_output(["bash", "-c", "printf '%s\\0' " + words], text=True)
+    return output.split("\0")[:-1]
+
+
+@node_case(on="cp")
+def printed_commands_survive_a_shell(node):
+    for prefix in ["jobs$eu/", "a;b/", "it's/", "a b/", "*", "`x`/", "é/", "a\tb'\\n/", "~", "#"]:
+        node.cli("keyspace", "create", prefix, "--mode=ap")
+        for words, pattern in [
+                (["keyspace", "drop", prefix], r"--confirm=(.*)\. Nothing"),
+                (["switch-mode", prefix, "--mode=cp", "--consistency=default"],
+                 r"keyspace set (.*) --consistency")]:
+            advice = re.search(pattern, node.cli(*words, check=False).stderr)
+            assert_equal(through_shell(advice[1]), [prefix])
+
+
+@node_case(on="cp")
+def a_password_file_from_windows_gives_the_same_password(node):
+    node.cli("user", "add", "root", input="pw\n")
+    node.cli("user", "add", "carol", input="\ufeffsecret\r\n")
+    node.cli("user", "grant-role", "root", "root")
+    node.cli("auth", "enable")
+    assert_equal(node.redis("AUTH", "carol", "secret"), "OK")
 
 
 @case(HOSTILE_FILES)
