@@ -8,6 +8,7 @@
 #include <utility>
 
 #include "ap/replica/refill.h"
+#include "core/util/check.h"
 #include "core/util/trace.h"
 #include "node/lifecycle/lifecycle_formats.h"
 #include "node/startup/node_files.h"
