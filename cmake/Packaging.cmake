@@ -1,34 +1,69 @@
-# Rules for `cmake --install` and `cpack -G DEB`. Both need only the target `capstan`.
+# Rules for `cmake --install` and `cpack -G DEB`, which need only the target `capstan`, and the
+# programs of the relocatable archive.
 include(GNUInstallDirs)
 
+# Writes the lists from which tools/package_notices.sh finds the third-party code in a program:
+#   PROGRAM.objects   the objects of the target capstan, whose headers the build tool has recorded
+#   PROGRAM.linked    the files that the linker read
+#   PROGRAM.embedded  the files that the assembler read
+function(capstan_record_inputs program)
+  set(path ${PROJECT_BINARY_DIR}/${program})
+  set(objects ${CAPSTAN_LAYERS} capstan_app capstan_web)
+  list(TRANSFORM objects REPLACE ".+" "$<TARGET_OBJECTS:\\0>")
+  file(GENERATE OUTPUT ${path}.objects CONTENT "$<JOIN:${objects},\n>\n")
+  get_source_file_property(embedded web/files.cc OBJECT_DEPENDS)
+  file(GENERATE OUTPUT ${path}.embedded CONTENT "$<JOIN:${embedded},\n>\n")
+  target_link_options(${program} PRIVATE LINKER:--dependency-file=${program}.linked)
+endfunction()
+set(CMAKE_LINK_DEPENDS_USE_LINKER OFF)  # from 3.27 on, CMake would name another dependency file
+capstan_record_inputs(capstan)
+
 install(TARGETS capstan)
+install(FILES LICENSE DESTINATION "${CMAKE_INSTALL_DOCDIR}")
 install(PROGRAMS deploy/rolling-upgrade DESTINATION "${CMAKE_INSTALL_DATADIR}/capstan")
 install(DIRECTORY examples DESTINATION "${CMAKE_INSTALL_DATADIR}/capstan"
   REGEX "/(out|node_modules|package-lock\\.json|__pycache__|\\.pytest_cache)$" EXCLUDE)
 
-# Installs the output of `capstan ARGN` as directory/name. The program runs at install time, so the
-# build itself never has to execute it.
+# capstan_install_output(DIRECTORY NAME [OPTIONAL] COMMAND word...)
+#
+# Installs the output of a command as DIRECTORY/NAME. The command runs at install time, so the build
+# itself never has to execute the program. If an OPTIONAL command fails, CMake only warns.
 function(capstan_install_output directory name)
+  cmake_parse_arguments(PARSE_ARGV 2 output "OPTIONAL" "" "COMMAND")
+  list(JOIN output_COMMAND "\" \"" command)
+  set(severity FATAL_ERROR)
+  if(output_OPTIONAL)
+    set(severity WARNING)
+  endif()
   if(NOT IS_ABSOLUTE "${directory}")
     set(directory "\${CMAKE_INSTALL_PREFIX}/${directory}")
   endif()
   string(CONFIGURE [[
     string(RANDOM LENGTH 12 suffix)
     set(output "@PROJECT_BINARY_DIR@/install-${suffix}.tmp")
-    execute_process(COMMAND "$<TARGET_FILE:capstan>" @ARGN@ OUTPUT_FILE "${output}"
-      COMMAND_ERROR_IS_FATAL ANY)
-    file(INSTALL DESTINATION "@directory@" TYPE FILE RENAME "@name@" FILES "${output}")
+    execute_process(COMMAND "@command@" OUTPUT_FILE "${output}" RESULT_VARIABLE result)
+    if(result EQUAL 0)
+      file(INSTALL DESTINATION "@directory@" TYPE FILE RENAME "@name@" FILES "${output}")
+    endif()
     file(REMOVE "${output}")
+    if(NOT result EQUAL 0)
+      message(@severity@ "@name@ is not installed, because its command failed: ${result}")
+    endif()
   ]] code @ONLY)
   install(CODE "${code}")
 endfunction()
 
-capstan_install_output("${CMAKE_INSTALL_MANDIR}/man1" capstan.1 help man)
+set(capstan $<TARGET_FILE:capstan>)
+capstan_install_output("${CMAKE_INSTALL_MANDIR}/man1" capstan.1 COMMAND ${capstan} help man)
 capstan_install_output("${CMAKE_INSTALL_DATADIR}/bash-completion/completions" capstan
-  completion bash)
-capstan_install_output("${CMAKE_INSTALL_DATADIR}/zsh/site-functions" _capstan completion zsh)
+  COMMAND ${capstan} completion bash)
+capstan_install_output("${CMAKE_INSTALL_DATADIR}/zsh/site-functions" _capstan
+  COMMAND ${capstan} completion zsh)
 capstan_install_output("${CMAKE_INSTALL_DATADIR}/fish/vendor_completions.d" capstan.fish
-  completion fish)
+  COMMAND ${capstan} completion fish)
+# A build with libraries from outside Debian can still be installed, but it cannot be packaged.
+capstan_install_output("${CMAKE_INSTALL_DOCDIR}" THIRD-PARTY-NOTICES OPTIONAL
+  COMMAND sh ${PROJECT_SOURCE_DIR}/tools/package_notices.sh ${capstan})
 
 set(CPACK_GENERATOR DEB)
 set(CPACK_VERBATIM_VARIABLES ON)

@@ -24,12 +24,13 @@ capstan_stage(../capstan.service "${root}/usr/lib/systemd/system/capstan.service
 capstan_stage(../server.toml "${root}/etc/capstan/server.toml" COPYONLY)
 capstan_stage(../../CHANGELOG.md "${doc}/NEWS" COPYONLY)
 capstan_stage(copyright "${doc}/copyright" COPYONLY)
-# The licence of embedded code must accompany every copy.
-foreach(package libjs-dygraphs liblmdb-dev liblua5.1-0-dev lua-bitop-dev lua-cjson-dev)
-  file(READ /usr/share/doc/${package}/copyright notice)
-  file(APPEND "${doc}/copyright"
-    "\nThe program embeds code of ${package}, whose notice follows.\n\n${notice}")
-endforeach()
+# The notices go into `copyright`, the only document that slim container images keep.
+if(NOT EXISTS "${doc}/THIRD-PARTY-NOTICES")
+  message(FATAL_ERROR "the package needs the notices that tools/package_notices.sh could not find")
+endif()
+file(READ "${doc}/THIRD-PARTY-NOTICES" notices)
+file(APPEND "${doc}/copyright" "\n${notices}")
+file(REMOVE "${doc}/THIRD-PARTY-NOTICES" "${doc}/LICENSE")
 capstan_stage(changelog.in "${doc}/changelog" @ONLY)
 
 # Debian's zsh searches site-functions only under /usr/local.

@@ -12,6 +12,7 @@ import tempfile
 import unittest
 from pathlib import Path
 
+import notices
 import runner
 
 GENERATED = {
@@ -25,6 +26,7 @@ EXAMPLES |= {f"share/capstan/examples/{name}.lua"
              for name in ("cart", "rate-limiter", "seats", "transfers", "usernames")}
 EXAMPLES |= {f"share/capstan/examples/{name}" for name in (
     "node-tickets/package.json", "node-tickets/tickets.cjs", "pytest-shop/test_shop.py")}
+LICENCE, NOTICES = "share/doc/capstan/LICENSE", "share/doc/capstan/THIRD-PARTY-NOTICES"
 PACKAGED = {
     *(f"usr/{path}" for path in EXAMPLES),
     "etc/capstan/server.toml",
@@ -57,8 +59,9 @@ class Installation(unittest.TestCase):
         return result.stdout
 
     def check_prefix(self, prefix):
-        self.assertEqual(files_under(prefix),
-                         {"bin/capstan", "share/capstan/rolling-upgrade", *EXAMPLES, *GENERATED})
+        self.assertEqual(files_under(prefix), {"bin/capstan", "share/capstan/rolling-upgrade",
+                                               LICENCE, NOTICES, *EXAMPLES, *GENERATED})
+        self.assertEqual(notices.missing(prefix / NOTICES), [])
         for path, arguments in GENERATED.items():
             self.assertEqual((prefix / path).read_text(),
                              self.output(prefix / "bin/capstan", *arguments))
@@ -103,6 +106,7 @@ class Installation(unittest.TestCase):
         self.output("dpkg-deb", "--control", package, control)
 
         self.assertEqual(files_under(root), PACKAGED)
+        self.assertEqual(notices.missing(root / "usr/share/doc/capstan/copyright"), [])
         for line in self.output("dpkg-deb", "--contents", package).splitlines():
             self.assertRegex(line, r"^(.rwxr-xr-x|-rw-r--r--) root/root ")
         program = root / "usr/bin/capstan"
