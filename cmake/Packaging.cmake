@@ -18,6 +18,26 @@ endfunction()
 set(CMAKE_LINK_DEPENDS_USE_LINKER OFF)  # from 3.27 on, CMake would name another dependency file
 capstan_record_inputs(capstan)
 
+# Adds PROGRAM_portable for tools/package_archive.py. It has the objects of PROGRAM, and loads the
+# shared libraries from the archive. Linking them statically would also redirect their calls to the
+# --wrap functions that are meant for LMDB and Lua.
+function(capstan_portable program)
+  set(name ${program}_portable)
+  get_target_property(objects ${program} SOURCES)
+  get_target_property(libraries ${program} LINK_LIBRARIES)
+  add_executable(${name} EXCLUDE_FROM_ALL ${objects})
+  # libcrypt calls arc4random_buf, which glibc has only from 2.36 on. The static library can take it
+  # from libbsd, which libedit loads anyway.
+  target_link_libraries(${name} PRIVATE -l:libcrypt.a -lbsd ${libraries})
+  # DT_RPATH, unlike DT_RUNPATH, also applies to the dependencies of the libraries.
+  target_link_options(${name} PRIVATE LINKER:--as-needed,--disable-new-dtags)
+  set_target_properties(${name} PROPERTIES BUILD_WITH_INSTALL_RPATH ON
+    INSTALL_RPATH $ORIGIN/../lib/capstan)
+  capstan_record_inputs(${name})
+endfunction()
+capstan_portable(capstan)
+capstan_portable(capstan_packaged)
+
 install(TARGETS capstan)
 install(FILES LICENSE DESTINATION "${CMAKE_INSTALL_DOCDIR}")
 install(PROGRAMS deploy/rolling-upgrade DESTINATION "${CMAKE_INSTALL_DATADIR}/capstan")

@@ -248,6 +248,7 @@ capstan_script(deploy/command_lines 20
   COMMAND ${python} ${root}/tests/deploy/deploy_test.py ${program})
 capstan_script(deploy/install 10
   COMMAND ${python} ${root}/tests/deploy/install_test.py ${CMAKE_BINARY_DIR})
+capstan_script(deploy/packaging 5 COMMAND ${python} ${root}/tests/deploy/packaging_test.py)
 capstan_suite(deploy/validate LABELS deploy-tools SECONDS 30 REALTIME 2
   COMMAND ${python} ${root}/tests/deploy/validate.py)
 foreach(name kubernetes patroni redis_libraries redis_loads redis_failover twemproxy)

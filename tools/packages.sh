@@ -12,8 +12,8 @@ flock 9
 log=$PWD/build/run.log
 : >"$log"
 
-# The tier machines includes the cross build.
-case "$(uname -m) $* " in x86_64*' machines '*) set -- "$@" arm64 ;; esac
+# The tier machines includes the cross build, the archive and the roots in which it runs.
+case "$(uname -m) $* " in x86_64*' machines '*) set -- "$@" arm64 archive roots ;; esac
 
 missing() { # LIST...
   # shellcheck disable=SC2016 # the format belongs to dpkg-query
@@ -159,6 +159,43 @@ fetch_conda() { # PACKAGE
     --override-channels -c conda-forge "$1" && "usr/bin/$1" --version
 }
 
+# Installs conda-forge packages into scratch/env, without their dependencies.
+fetch_conda_packages() { # PACKAGE...
+  HOME=$PWD/scratch micromamba create -y --root-prefix "$PWD/scratch/root" \
+    --prefix "$PWD/scratch/env" --override-channels -c conda-forge --no-deps "$@"
+}
+
+# The archive carries these builds of libstdc++ and libgcc, because Debian 12's need glibc 2.36.
+# tools/package_notices.sh reads the file `copyright` beside them.
+fetch_cxx_runtime() { # VERSION
+  fetch_conda_packages "libstdcxx=$1" "libgcc=$1" &&
+    cp -L scratch/env/lib/libstdc++.so.6 scratch/env/lib/libgcc_s.so.1 . || return
+  {
+    echo "libstdc++ and libgcc of GCC $1, from the conda-forge packages libstdcxx and libgcc."
+    echo "Copyright (C) Free Software Foundation, Inc. The licence is the GNU General Public"
+    echo "License, version 3 (/usr/share/common-licenses/GPL-3), with the following exception."
+    echo
+    cat scratch/env/share/licenses/libstdc++/RUNTIME.LIBRARY.EXCEPTION
+  } >copyright
+}
+
+# Writes a root that has only the shared libraries of glibc (root.tar).
+fetch_glibc_root() { # VERSION
+  fetch_conda_packages "sysroot_linux-64=$1" && (
+    cd scratch/env/x86_64-conda-linux-gnu/sysroot &&
+      tar -chf - lib64/ld-linux-x86-64.so.2 lib64/libc.so.6 lib64/libdl.so.2 lib64/libm.so.6 \
+        lib64/libpthread.so.0 lib64/librt.so.1
+  ) >root.tar
+}
+
+# Writes a minimal root of a Debian release (root.tar), from the mirror of the installed release.
+fetch_debian_root() { # SUITE
+  find_mirror
+  apt-config dump | sed -n '/^Acquire::\(http\|Check\)/p' >scratch/apt.conf
+  unshare --mount mmdebstrap --variant=minbase --aptopt="$PWD/scratch/apt.conf" \
+    --keyring=/usr/share/keyrings/debian-archive-keyring.gpg "$1" root.tar "$mirror"
+}
+
 # Writes a minimal root of the installed release (base.tar), and the kernel and the disk of a guest.
 # The disk adds systemd and the shared libraries that belong to the packages of build.txt.
 fetch_machines() { # CHECKOUT
@@ -239,6 +276,16 @@ for list; do
       # The suites give the reason for their skip.
       [ "$(id -u) $(uname -m)" = '0 x86_64' ] || continue
       download build/machines fetch_machines "$PWD" || unavailable 'a Debian guest'
+      ;;
+    archive)
+      download build/cxx-runtime fetch_cxx_runtime 15.3.0 ||
+        echo "cannot download the archive's C++ runtime, which needs micromamba on PATH; see $log"
+      ;;
+    roots)
+      [ "$(id -u) $(uname -m)" = '0 x86_64' ] || continue
+      download build/roots/debian12 fetch_debian_root bookworm || unavailable 'Debian 12'
+      download build/roots/debian13 fetch_debian_root trixie || unavailable 'Debian 13'
+      download build/roots/glibc2.34 fetch_glibc_root 2.34 || unavailable 'glibc 2.34'
       ;;
     arm64)
       download build/arm64-root fetch_arm64 "$PWD" || unavailable 'the arm64 libraries'
