@@ -328,6 +328,14 @@ endforeach()
 # The build of the image needs the Debian mirror, so the script makes its private network itself.
 capstan_suite(machines/image SECONDS 180
   COMMAND ${python} ${root}/tests/machines/image_test.py ${program})
+capstan_suite(machines/archive SECONDS 180 REALTIME ${realtime_slots}
+  COMMAND ${python} ${root}/tests/machines/archive_test.py ${program})
+foreach(root_name debian12 debian13)  # each installs its packages from the mirror, and compiles
+  # Without REALTIME, a suite keeps the host's network.
+  capstan_suite(machines/source_${root_name} SECONDS 3600
+    COMMAND ${python} ${root}/tests/machines/source_test.py ${program} /${root_name})
+  set_tests_properties(machines/source_${root_name} PROPERTIES RUN_SERIAL ON)
+endforeach()
 foreach(name arm64 arm64_unit)  # each builds its programs first
   capstan_suite(machines/${name} SECONDS 2400 REALTIME ${realtime_slots}
     COMMAND env CAPSTAN_TEST_DEADLINE=300

@@ -18,13 +18,14 @@ from cluster import DEADLINE, Refused, Skip  # noqa: E402
 SLOW_DEADLINE = 5 * DEADLINE  # for a boot or an installation
 
 
-def downloaded(name):
-    """Returns the path of build/machines/NAME, or skips the case."""
+def downloaded(name, packages="machines"):
+    """Returns the path of build/PACKAGES/NAME, or skips the case."""
     if os.geteuid() != 0 or platform.machine() != "x86_64":
         raise Skip("the suite needs root on x86-64")
-    path = ROOT / "build/machines" / name
+    path = ROOT / "build" / packages / name
     if not path.exists():
-        raise Skip(f"build/machines/{name} is missing; `sh tools/packages.sh machines` writes it")
+        raise Skip(f"build/{packages}/{name} is missing; "
+                   f"`sh tools/packages.sh {packages}` writes it")
     return path
 
 
