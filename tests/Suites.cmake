@@ -248,6 +248,7 @@ capstan_script(deploy/command_lines 20
   COMMAND ${python} ${root}/tests/deploy/deploy_test.py ${program})
 capstan_script(deploy/install 10
   COMMAND ${python} ${root}/tests/deploy/install_test.py ${CMAKE_BINARY_DIR})
+capstan_script(deploy/packaging 5 COMMAND ${python} ${root}/tests/deploy/packaging_test.py)
 capstan_suite(deploy/validate LABELS deploy-tools SECONDS 30 REALTIME 2
   COMMAND ${python} ${root}/tests/deploy/validate.py)
 foreach(name kubernetes patroni redis_libraries redis_loads redis_failover twemproxy)
@@ -327,6 +328,14 @@ endforeach()
 # The build of the image needs the Debian mirror, so the script makes its private network itself.
 capstan_suite(machines/image SECONDS 180
   COMMAND ${python} ${root}/tests/machines/image_test.py ${program})
+capstan_suite(machines/archive SECONDS 180 REALTIME ${realtime_slots}
+  COMMAND ${python} ${root}/tests/machines/archive_test.py ${program})
+foreach(root_name debian12 debian13)  # each installs its packages from the mirror, and compiles
+  # Without REALTIME, a suite keeps the host's network.
+  capstan_suite(machines/source_${root_name} SECONDS 3600
+    COMMAND ${python} ${root}/tests/machines/source_test.py ${program} /${root_name})
+  set_tests_properties(machines/source_${root_name} PROPERTIES RUN_SERIAL ON)
+endforeach()
 foreach(name arm64 arm64_unit)  # each builds its programs first
   capstan_suite(machines/${name} SECONDS 2400 REALTIME ${realtime_slots}
     COMMAND env CAPSTAN_TEST_DEADLINE=300
