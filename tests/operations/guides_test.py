@@ -2,6 +2,7 @@
 
 import re
 import sys
+import tomllib
 
 from cluster import MODES, case, main, wait_until
 from hosts import CONFIG, DATA, ROOT, Network, wait_for_text
@@ -13,15 +14,12 @@ AP_TEXTS = {
     'mode = "cp"': 'mode = "ap"',
     "--mode=cp": "--mode=ap",
     r"cp  (\d) of \d voters, tolerates 1 failure": r"ap  \1 of \1 replicas respond",
-    r"ok (n1:.*, on) .*": r"ok…\1…",  # "ok (local)" until n1 has heard from both peers
-    r"(?<=restored into try:).*": "…",
-    r"(?m)(?<=:2379)$": "…",  # the new member is still joining
     r"removed n3;.*": "…n3…removed…",
 }
 
 
 def how_to(mode, addressing):
-    text = (ROOT / "docs/how-to.md").read_text()
+    text = "".join((ROOT / "docs" / page).read_text() for page in ("deploy.md", "how-to.md"))
     for pattern, replacement in AP_TEXTS.items() if mode == "ap" else ():
         text, count = re.subn(pattern, replacement, text)
         assert count, pattern
@@ -58,7 +56,7 @@ def type_step(host, script, shown):
 
 def type_page(network, text):
     config = re.search(r"```toml\n(.*?)```", text, re.S)[1]
-    for number in range(1, 6):
+    for number in range(1, 5):
         network[number].write(CONFIG, config + "election-timeout = 1000\n")  # see Network
     for block in re.findall(r"```console\n(.*?)```", text, re.S):
         for number, command, shown in STEP.findall(block):
@@ -202,6 +200,28 @@ def a_secure_cluster_keeps_its_data(mode, procedure):
         for host in members:
             wait_for_text(lambda: host.capstan("get k --user=root:sesame"), "(?m)^v$")
             assert "refused" in network[5].capstan("get k", host, check=False)
+
+
+@case(MODES, sample=lambda mode: mode == "ap")
+def a_running_cluster_gets_tls(mode):
+    """Follows docs/tls.md."""
+    settings = tomllib.loads(re.search(r"```toml\n(.*?)```", (ROOT / "docs/tls.md").read_text(),
+                                       re.S)[1])
+    with Network(mode) as network:
+        hosts = *others, last = network.found(by_name=True)
+        wait_until(lambda: last.capstan("put k v"))
+        network.issue()
+        for host in others:
+            host.stop()
+            host.start(settings)
+        if mode == "ap":
+            wait_for_text(lambda: last.http("/api/v1/status"), '"rejected"')
+        wait_for_text(lambda: last.capstan("put other v", check=False), "^refused")
+        last.stop()
+        last.start(settings)
+        network.wait_healthy(*hosts)
+        for host in hosts:
+            wait_for_text(lambda: host.capstan("get k"), "(?m)^v$")
 
 
 @case(MODES, sample=lambda mode: mode == "cp")

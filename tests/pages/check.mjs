@@ -10,6 +10,7 @@
 // its place, also in later lines. Nodes take a moment to notice a cut, so a line is typed again until its
 // answer fits. Other blocks whose first line is "# /FILE" are files that every machine has.
 // "# NAME.toml" and "-- NAME.lua" name files in its working directory. A page ends at its first failure.
+// A page with the line "<!-- continues NAME.md -->" runs after that page, on its machines.
 // `capstan compare` must use simulated time. It runs once, and only the suite's timeout limits it.
 //
 // A machine is a directory and an address: /etc is etc in that, and 10.0.0.1 one of loopback's, as 127.0.0.1 is. What else it
@@ -77,6 +78,12 @@ function shape(page) {
     end = piece.index + piece[0].length;
   }
   return new RegExp(`^${pattern}${escaped(page.slice(end))}$`);
+}
+
+function withEarlierPages(path) {
+  const text = readFileSync(path, 'utf8');
+  const [, earlier] = text.match(/^<!-- continues (\S+) -->$/m) ?? [];
+  return earlier ? withEarlierPages(join(dirname(path), earlier)) + text : text;
 }
 
 class Page {
@@ -156,7 +163,7 @@ class Page {
   }
 
   async check() {
-    const blocks = [...readFileSync(this.path, 'utf8').matchAll(/^```(\w+)\n([^]*?)^```$/gm)];
+    const blocks = [...withEarlierPages(this.path).matchAll(/^```(\w+)\n([^]*?)^```$/gm)];
     this.files = blocks.map(([, , text]) => text.match(/^(?:#|--) (\/\S+|\w+\.(?:lua|toml))\n/)).filter(Boolean)
       .map((first) => [first[1], first.input]);
     const unit = readFileSync(join(here, '../../deploy/capstan.service'), 'utf8');

@@ -47,8 +47,11 @@ class StructureTest(unittest.TestCase):
     def test_every_page_with_console_blocks_has_a_suite(self):
         suites = "".join(path.read_text() for path in ROOT.glob("tests/*.cmake"))
         tested = " ".join(re.findall(r"(?:foreach\(page |\(pages/)([a-z\s-]+)", suites)).split()
+        tested += [earlier for name in tested  # check.mjs runs these first
+                   for earlier in re.findall(r"(?m)^<!-- continues (\S+)\.md -->$",
+                                             MANUAL.get(name, ""))]
         self.assertEqual([name for name, text in MANUAL.items()
-                          if "```console" in text and name not in tested], [])
+                          if "```console" in text and name.lower() not in tested], [])
 
     def test_lua_operations_are_run_or_quoted_from_the_examples(self):
         examples = "".join(path.read_text() for path in ROOT.glob("examples/*.lua"))
