@@ -206,15 +206,6 @@ def render(results: Json) -> str:
     return table(["Load", *COLUMNS, "CPU µs: Redis, CP, AP"], rows)
 
 
-def render_headline(results: Json) -> str:
-    def worst(pair: tuple[str, str]) -> str:
-        value, form = min((value, form) for form, value in median_ratios(results, *pair).items())
-        return f"{number(value)} (`{form.split()[0]}`)"
-
-    return table(["Common commands", *COLUMNS], [["Geometric mean", *mean_texts(results)],
-                                                 ["Worst", *map(worst, COLUMNS.values())]])
-
-
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__,
                                      formatter_class=argparse.RawDescriptionHelpFormatter)

@@ -10,13 +10,12 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from clusters import cluster, generate
-from tables import OVERLAP, Json, number, overlap, ratio, spread, table
+from tables import LIMITED, Json, number, overlap, ratio, spread, table
 
 LEVELS = ["local", "quorum", "all"]
 LEVEL_LOADS = [("put", 1), ("put", 64), ("get", 64)]  # operation and connections
 OWN_BY_PROTOCOL = {"grpc": "CP", "resp": "AP (RESP)"}  # the counterpart of a peer
 APP_PEERS = {"sessions": "redis", "queue": "redis", "leaderboard": "redis", "kubernetes": "etcd"}
-LIMITED = "‡"
 
 
 @dataclass(frozen=True)
@@ -129,14 +128,6 @@ def render_throughput(results: Json) -> str:
     return peak_table(results, ["p50", "p99"])
 
 
-def render_headline(results: Json) -> str:
-    text = peak_table(results, ["p50"])
-    notes = {OVERLAP: "The ranges of the two rates overlap.",
-             LIMITED: "The load generator fell behind in at least one round."}
-    return "\n\n".join(["![Median write latency against throughput.](docs/throughput.svg)", text,
-                        *(f"{sign} {note}" for sign, note in notes.items() if sign in text)])
-
-
 def render_distance(results: Json) -> str:
     points = {system["name"]: system["common"] for system in results["systems"]}
     return table([f"{results['rtt_us'] // 1000} ms between nodes, load on all", *points],
@@ -170,17 +161,6 @@ def render_apps(results: Json) -> str:
                                      for field in ("per_second", "p999_ms", "cpu_us_per_op"))]
          for app, systems in results.items() for name, own in systems.items()
          for peer in own.get("ratio_to", [])])
-
-
-def render_apps_headline(results: Json) -> str:
-    def cell(systems: Json, mode: str) -> str:
-        own = systems.get(mode, {})
-        return next((rate_ratio(own, systems[peer]) for peer in own.get("ratio_to", [])), "-")
-
-    peers = {"redis": "Redis", "etcd": "etcd"}
-    return table(["Sustained load", "Peer", "AP / peer", "CP / peer"],
-                 [[app, peers[APP_PEERS[app]], cell(systems, "AP"), cell(systems, "CP")]
-                  for app, systems in results.items()])
 
 
 def render_churn(results: Json) -> str:

@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""Regenerates the tables of docs/benchmarks.md, and the tables and chart of the README.
+"""Regenerates the tables and the chart of docs/benchmarks.md, and the table of the README.
 
 Run `sh tools/packages.sh test apps bench` first, and keep the machine idle. A finished section is
 saved in build/figures/ and replaces the text between its markers. A section that fails keeps its
@@ -27,6 +27,7 @@ import command_costs
 import command_rates
 import comparisons
 import copy_rate
+import headline
 import heal_rate
 import package_gain
 import queue_failover
@@ -41,8 +42,6 @@ from tables import Json
 PAGE, README, CHART = "docs/benchmarks.md", "README.md", "docs/throughput.svg"
 PEERS = ETCD, REDIS, VALKEY = "etcd", "redis-server", "valkey-server"
 STEADY_SECONDS = 600
-HEADLINES = {"throughput": comparisons.render_headline, "commands": command_rates.render_headline,
-             "apps": comparisons.render_apps_headline}
 
 
 @dataclass(frozen=True)
@@ -128,9 +127,9 @@ def replace_block(text: str, name: str, content: str) -> str:
 
 def changed_files(name: str, section: Section, record: Json) -> dict[str, str]:
     files = {PAGE: replace_block((ROOT / PAGE).read_text(), name, block(section.render, record))}
-    if name in HEADLINES:
-        files[README] = replace_block((ROOT / README).read_text(), name,
-                                      block(HEADLINES[name], record))
+    if name in headline.SECTIONS:
+        files[README] = replace_block((ROOT / README).read_text(), "headline",
+                                      headline.render(files[PAGE]))
     if name == "throughput":
         files[CHART] = record["results"]["chart"]
     return files

@@ -7,6 +7,7 @@ from typing import Any
 Json = dict[str, Any]
 Sample = Sequence[float]
 OVERLAP = "†"
+LIMITED = "‡"
 
 
 def table(columns: Sequence[str], rows: Iterable[Sequence[str]]) -> str:

@@ -53,6 +53,7 @@ set(process_sample
   pages/backup pages/lifecycle pages/operations           # maintenance
   pages/migration operations/fixtures                     # data of other systems and old releases
   pages/tutorial pages/experiments operations/bench_app   # the lab and the benchmark
+  pages/readme pages/workloads                            # the first commands and workloads
   operations/demo monitoring/prometheus deploy/install)
 
 # capstan_suite(NAME LABELS label... [SECONDS n] [REALTIME slots] [EXIT_CODE] COMMAND argument...)
@@ -234,10 +235,12 @@ capstan_script(monitoring/prometheus 5 COMMAND sh ${root}/tests/monitoring/check
 capstan_script(soak/cp 45 EXIT_CODE COMMAND $<TARGET_FILE:soak> --seconds=40)
 capstan_script(soak/ap 25 EXIT_CODE COMMAND $<TARGET_FILE:soak> --mode=ap --seconds=20)
 foreach(page tutorial how-to keyspaces levels backup consistency etcd experiments http-api install
-    lifecycle migration operations patterns redis)
+    histories lifecycle migration operations patterns redis replay workloads)
   capstan_script(pages/${page} 15
     COMMAND node ${root}/tests/pages/check.mjs ${program} ${root}/docs/${page}.md)
 endforeach()
+capstan_script(pages/readme 30
+  COMMAND node ${root}/tests/pages/check.mjs ${program} ${root}/README.md)
 foreach(page choosing search)  # each runs a full counterexample search
   capstan_suite(pages/${page} LABELS long SECONDS 120
     COMMAND node ${root}/tests/pages/check.mjs ${program} ${root}/docs/${page}.md)

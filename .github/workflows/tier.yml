@@ -33,7 +33,7 @@ jobs:
         with:
           fetch-depth: 0  # the upgrade tests build the earlier releases
       - uses: mamba-org/setup-micromamba@v2
-        if: startsWith(inputs.arguments, 'apps')
+        if: startsWith(inputs.arguments, 'apps') || startsWith(inputs.arguments, 'machines')
         with:
           init-shell: none
       - name: Run

@@ -1,4 +1,4 @@
--- The API of workload scripts (docs/experiments.md). script_runtime.cc calls the global functions.
+-- The API of workload scripts (docs/workloads.md). script_runtime.cc calls the global functions.
 -- Each operation, the set-up and the invariants run as a task: a coroutine that yields a request.
 
 local path, seed, nodes, settings, set_up

@@ -1,4 +1,4 @@
-// The workload model of `capstan compare` and `capstan bench` (docs/experiments.md), and a
+// The workload model of `capstan compare` and `capstan bench` (docs/workloads.md), and a
 // generator whose operations depend only on the workload and a seed.
 #pragma once
 

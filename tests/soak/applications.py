@@ -8,7 +8,7 @@ from cluster import DEADLINE, options, wait_until
 from connections import LOGIN, Redis
 
 PREFIX, KEYS, REPORT_SECONDS = "soak/bench/", 300, 5
-REMEMBERED_DELETES = 65_536  # by an AP replica; see docs/operations.md
+REMEMBERED_DELETES = 65_536  # by an AP replica; see docs/backup.md
 APPS = {"ap": ["sessions", "queue", "leaderboard"],
         "cp": ["sessions", "queue", "leaderboard", "kubernetes"]}
 

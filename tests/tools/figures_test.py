@@ -13,6 +13,7 @@ from pathlib import Path
 ROOT = Path(__file__).resolve().parents[2]
 sys.path.insert(0, str(ROOT / "bench"))
 figures = importlib.import_module("figures")
+headline = importlib.import_module("headline")
 tables = importlib.import_module("tables")
 DOCUMENTS = [figures.PAGE, figures.README, figures.CHART]
 
@@ -50,6 +51,10 @@ class Formatting(unittest.TestCase):
             text = figures.replace_block(text, name, "")
         self.assertNotIn("\n|", text)
 
+    def test_the_readme_repeats_the_figures_of_the_page(self):
+        page, readme = ((ROOT / path).read_text() for path in (figures.PAGE, figures.README))
+        self.assertEqual(figures.replace_block(readme, "headline", headline.render(page)), readme)
+
 
 class Command(unittest.TestCase):
     def setUp(self):
@@ -76,12 +81,17 @@ class Command(unittest.TestCase):
         self.assertEqual(self.render(), 0)
         *pages, chart = self.documents()
         self.assertEqual(chart, "<svg/>")
-        for old, new in zip(self.before, pages):
-            self.assertIn("| etcd | 10.0 (10.0-25.0) | CP: 4.00 (2.00-6.00) | 0.50 |", new)
-            self.assertIn("| Redis | 110 (100-200)‡ | AP: 0.90 (0.50-1.00)†‡ |", new)
-            self.assertIn("ranges of CP and AP overlap", new)
-            self.assertIn("Capstan 9.9, etcd 8.8; 7 cores", new)
-            self.assertEqual(*(re.split("<!-- /?throughput -->", x)[::2] for x in (old, new)))
+        page, readme = pages
+        self.assertIn("| etcd | 10.0 (10.0-25.0) | CP: 4.00 (2.00-6.00) | 0.50 |", page)
+        self.assertIn("| Redis | 110 (100-200)‡ | AP: 0.90 (0.50-1.00)†‡ |", page)
+        self.assertIn("ranges of CP and AP overlap", page)
+        self.assertIn("Capstan 9.9, etcd 8.8; 7 cores", page)
+        self.assertIn("| Peak writes, thousand/s | 50.0 | 70.0 |", readme)
+        self.assertIn("| Peak writes / etcd | 4.00 | - |", readme)
+        self.assertIn("| Peak writes / Redis | - | - |", readme)  # the generator limited it
+        self.assertRegex(readme, r"Capstan 9\.9, .*etcd 8\.8.*7 cores")
+        for name, old, new in zip(("throughput", "headline"), self.before, pages):
+            self.assertEqual(*(re.split(f"<!-- /?{name} -->", x)[::2] for x in (old, new)))
         self.assertEqual(self.render(), 0)
         self.assertEqual(self.documents(), [*pages, chart])
 
