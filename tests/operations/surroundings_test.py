@@ -48,7 +48,7 @@ def printed_commands_survive_a_shell(node):
 def a_password_file_from_windows_gives_the_same_password(node):
     node.cli("user", "add", "root", input="pw\n")
     node.cli("user", "add", "carol", input="\ufeffsecret\r\n")
-    node.cli("user", "grant-role", "root", "root")
+    node.cli("user", "grant", "root", "root")
     node.cli("auth", "enable")
     assert_equal(node.redis("AUTH", "carol", "secret"), "OK")
 
