@@ -73,7 +73,7 @@ def the_size_follows_the_quota_and_defragmentation_frees_space():
         node.pipeline(("SET", f"k{i}", "x" * 100_000) for i in range(110))
 
         def is_refused():
-            return isinstance(node.redis("APPEND", "more", "x" * 100, check=False), Refused)
+            return isinstance(node.redis("APPEND", "more", "x" * 100_000, check=False), Refused)
         wait_until(is_refused, "the quota")
         assert total(node, "etcd_mvcc_db_total_size_in_bytes") > 0.95 * QUOTA
         assert_equal(total(node, "capstan_writes_allowed"), 0)

@@ -144,7 +144,7 @@ CORRECTIONS = [
     Correction(
         "A full store refused an overwrite that adds nothing",
         edits={release: [("operations/etcd_operator_test.py", '"SET", "more", "x" * 100_000',
-                          '"APPEND", "more", "x" * 100')] for release in (V0_3, V0_4)}),
+                          '"APPEND", "more", "x" * 100_000')] for release in (V0_3, V0_4)}),
     Correction(
         "Another node, or the same one after a restart, refused a valid scan cursor",
         edits={release: [("operations/redis_server_test.py",
