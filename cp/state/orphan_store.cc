@@ -74,11 +74,12 @@ Refusal report_missing(const KeyspaceRule& rule) {
               "members remove)."};
 }
 Refusal orphans_remain(const KeyspaceRule& rule) {
-  return {Reason::kInvalid, "refused: " + called(rule) +
-                                " has orphans (unreplicated writes from an excluded member). "
-                                "Nothing changed. List them with capstan keyspace orphans " +
-                                (rule.prefix.empty() ? "--default" : quoted_for_shell(rule.prefix)) +
-                                " and resolve them with merge-orphans or drop-orphans."};
+  return {Reason::kInvalid,
+          "refused: " + called(rule) +
+              " has orphans (unreplicated writes from an excluded member). "
+              "Nothing changed. List them with capstan keyspace orphans " +
+              (rule.prefix.empty() ? "--default" : quoted_for_shell(rule.prefix)) +
+              " and resolve them with merge-orphans or drop-orphans."};
 }
 Refusal no_orphans(const KeyspaceRule& rule) {
   return {Reason::kInvalid, "refused: " + called(rule) + " has no orphans. Nothing changed."};

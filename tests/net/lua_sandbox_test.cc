@@ -29,13 +29,11 @@ TEST_CASE("Lua sandbox: scripts of equal length keep their results and charges")
     auto& source = sources[number];
     if (!source) source = script(number);
     const auto rules = static_cast<LuaSandbox::Rules>(rng.below(3));
-    lua_State* const lua =
-        sandbox.load(*source, rules, rng.chance(0.8) ? source : nullptr).value();
+    lua_State* const lua = sandbox.load(*source, rules, rng.chance(0.8) ? source : nullptr).value();
     sandbox.limit_steps(0, 1'000'000);
     REQUIRE(sandbox.protected_call(0, 1));
     CHECK(std::cmp_equal(lua_tointeger(lua, -1), number));
-    CHECK(charges.try_emplace({number, rules}, sandbox.steps()).first->second ==
-          sandbox.steps());
+    CHECK(charges.try_emplace({number, rules}, sandbox.steps()).first->second == sandbox.steps());
   }
 }
 

@@ -23,7 +23,8 @@ from cluster import (DEADLINE, HOST, PLACEMENTS, ROOT_LOGIN, Cluster, Placement,
 
 SECRET, NUMBER = "planted-secret", 735190246000
 LEAKS = (SECRET, base64.b64encode(SECRET.encode()).decode(), str(NUMBER)[:9], "$argon2")
-DENIAL = re.compile("(?<!errorstat_)(NOAUTH|NOPERM)|permission.denied|user_empty|user name is empty")
+DENIAL = re.compile("(?<!errorstat_)(NOAUTH|NOPERM)|permission.denied|user_empty"
+                    "|user name is empty")
 # A cluster of the other mode checks the permissions of these features.
 NOT_IN_MODE = {"cp": "write ledger exist only in AP mode",
                "ap": "(locks|elections) require CP mode"}

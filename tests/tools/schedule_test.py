@@ -36,8 +36,8 @@ class ScheduleTest(unittest.TestCase):
         scratch = Path(cls.enterClassContext(tempfile.TemporaryDirectory()))
         cls.suites = {}
         for build in ("release", "address", "thread"):
-            subprocess.run(["cmake", "--preset", build, "-B", scratch / build], cwd=ROOT, check=True,
-                           stdout=subprocess.DEVNULL)
+            subprocess.run(["cmake", "--preset", build, "-B", scratch / build], cwd=ROOT,
+                           check=True, stdout=subprocess.DEVNULL)
             cls.suites[build] = list_suites(scratch / build)
         cls.jobs = [arguments for name in ("daily", "weekly") for arguments in
                     workflow(name)["jobs"]["test"]["strategy"]["matrix"]["arguments"]]
