@@ -85,6 +85,7 @@ TEST_CASE("cluster mutants: local conditions, quotas and eviction") {
                          in(Mode::kCp, full_keyspace_runs_what_adds_nothing));
   check_scenario_catches(cp::Mutant::kUsageCountedTwice, size_counts_each_write_once);
   for (const Mode mode : {Mode::kCp, Mode::kAp}) {
+    CAPTURE(to_text(mode));
     check_scenario_catches(node::mutants::accesses_not_shared,
                            in(mode, keys_that_another_node_reads_stay));
   }

@@ -114,17 +114,20 @@ inline std::string size_counts_each_write_once() {
   return world.used_bytes(leader) == expected ? "" : "the size is wrong";
 }
 
-// The hot keys are the oldest, and only a node that does not evict reads them.
+// The hot keys are the oldest. Each node is their only reader once, so two readers do not evict.
 inline std::string keys_that_another_node_reads_stay(Mode mode) {
-  CacheWorld world(mode, {.quota = CacheWorld::kQuota, .eviction = EvictionPolicy::kAllKeysLru});
-  const int evictor = mode == Mode::kCp ? world.leader() : 0, reader = (evictor + 1) % 3;
-  for (const char* key : {"a", "z"}) world.call(evictor, {"set", key, "hot"});
-  for (int i = 0; i < 400; ++i) {
-    world.fill(evictor);
-    world.cluster.wait(10 * kMillisecond);
-    if (!world.has_key(reader, "a") || !world.has_key(reader, "z")) return "a hot key is gone";
+  for (const int reader : {0, 1, 2}) {
+    CacheWorld world(mode, {.quota = CacheWorld::kQuota, .eviction = EvictionPolicy::kAllKeysLru});
+    const int writer = (reader + 1) % 3;
+    for (const char* key : {"a", "z"}) world.call(writer, {"set", key, "hot"});
+    for (int i = 0; i < 400; ++i) {
+      world.fill(writer);
+      world.cluster.wait(10 * kMillisecond);
+      if (!world.has_key(reader, "a") || !world.has_key(reader, "z")) return "a hot key is gone";
+    }
+    if (world.used_bytes(reader) > CacheWorld::kQuota) return "the keyspace is above its quota";
   }
-  return world.used_bytes(reader) <= CacheWorld::kQuota ? "" : "the keyspace is above its quota";
+  return "";
 }
 
 inline std::string inner_keyspace_keeps_its_keys() {
