@@ -172,6 +172,10 @@ CORRECTIONS = [
                 '"--rtt=20ms", code=5)\n    assert_answer(run, "cp", ap="no_evidence")',
         }.items()]}),
     Correction(
+        "The test counted the levels on the HTML page, which now also has AP with local conditions",
+        edits={V0_4: [("operations/programs_test.py", """"unsafe">') == 3""",
+                       """"unsafe">') == 4""")]}),
+    Correction(
         "JSON.GET ignored its formatting options",
         failures={(release, "redis_documents"): ["json.get d indent"]
                   for release in (V0_1, V0_2, V0_3)}),
