@@ -24,7 +24,9 @@ def set_quota(cluster, placement, quota, policy="noeviction"):
     selector = placement.prefix if placement.is_keyspace else "--default"
     cluster.running()[0].cli("keyspace", "set", selector, f"--quota={quota}",
                              f"--eviction={policy}")
+
+    def setting(node):  # a keyspace without the options has neither field
+        fields = keyspace(node, placement)
+        return int(fields.get("quota", 0)), fields.get("eviction", "noeviction")
     for node in cluster.running():
-        wait_until(lambda node=node: (int(keyspace(node, placement)["quota"]),
-                                      keyspace(node, placement)["eviction"]) == (quota, policy),
-                   f"the quota on {node}")
+        wait_until(lambda node=node: setting(node) == (quota, policy), f"the quota on {node}")
