@@ -3,12 +3,12 @@
 #include <openssl/err.h>
 #include <openssl/pem.h>
 #include <openssl/x509.h>
+#include <openssl/x509v3.h>
 
 #include <algorithm>
 #include <cerrno>
 #include <ctime>
 #include <fstream>
-#include <openssl/x509v3.h>
 #include <system_error>
 #include <utility>
 
@@ -123,7 +123,16 @@ Status use_pair(SSL_CTX* ssl, const TlsFile& certificate, const TlsFile& key_fil
   Result<KeyPtr> key = private_key(key_file);
   if (!key) return std::unexpected(key.error());
   X509* const own = chain->front().get();
-  for (const X509* each : verification_path(*chain)) {
+  const std::vector<X509*> path = verification_path(*chain);
+  for (const X509* each : path) {
+    // A certificate above the leaf's issuer can be a cross-signature that no peer needs.
+    if (each != own && each != path[1]) {
+      if (!has_expired(each)) continue;
+      trace(Level::kError, "certificate_expired",
+            named(certificate) + " contains an intermediate certificate that expired on " +
+                text_of(X509_get0_notAfter(each)) + "; renew or remove it.");
+      continue;
+    }
     const std::string subject = each == own ? "" : "contains an intermediate certificate that ";
     if (has_expired(each)) {
       return unfit(certificate,

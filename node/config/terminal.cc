@@ -128,10 +128,6 @@ std::string read_secret(const std::string& prompt) {
     tcsetattr(STDIN_FILENO, TCSAFLUSH, &shown);
     std::cerr << '\n';
   }
-  // A file that was saved on Windows can have a byte order mark and CRLF.
-  constexpr std::string_view kByteOrderMark = "\xef\xbb\xbf";
-  if (line.starts_with(kByteOrderMark)) line.erase(0, kByteOrderMark.size());
-  if (line.ends_with('\r')) line.pop_back();
   return line;
 }
 

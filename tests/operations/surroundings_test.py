@@ -44,15 +44,6 @@ def printed_commands_survive_a_shell(node):
             assert_equal(through_shell(advice[1]), [prefix])
 
 
-@node_case(on="cp")
-def a_password_file_from_windows_gives_the_same_password(node):
-    node.cli("user", "add", "root", input="pw\n")
-    node.cli("user", "add", "carol", input="\ufeffsecret\r\n")
-    node.cli("user", "grant", "root", "root")
-    node.cli("auth", "enable")
-    assert_equal(node.redis("AUTH", "carol", "secret"), "OK")
-
-
 @case(HOSTILE_FILES)
 def a_hostile_file_is_a_usage_error(name):
     text, message = HOSTILE_FILES[name]

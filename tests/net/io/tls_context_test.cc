@@ -105,7 +105,7 @@ TEST_CASE("tls files: what does not fit is said with its flag, the cause and the
   }
 }
 
-TEST_CASE("tls files: each intermediate on the path of the leaf must be valid") {
+TEST_CASE("tls files: the issuer of the leaf must be valid, but not a cross-signature above it") {
   const Files files;
   const std::string chain = files.path("server.pem"), one = files.path("one.pem");
   const auto write_chain = [&](const test::CertificateWish& upper_wish,
@@ -123,8 +123,8 @@ TEST_CASE("tls files: each intermediate on the path of the leaf must be valid") 
   write_chain({.common_name = "a"}, {.common_name = "b", .valid_to_seconds = -60});
   CHECK(refusal(files.server()).contains("an intermediate certificate that expired on 2"));
   write_chain({.common_name = "a", .valid_to_seconds = -60}, {.common_name = "b"});
-  CHECK(refusal(files.server()).contains("an intermediate certificate that expired on 2"));
-  write_chain({.common_name = "a", .valid_from_seconds = 600}, {.common_name = "b"});
+  CHECK(TlsContext::load(files.server()));
+  write_chain({.common_name = "a"}, {.common_name = "b", .valid_from_seconds = 600});
   CHECK(refusal(files.server()).contains("an intermediate certificate that is not valid before"));
 }
 
