@@ -150,7 +150,7 @@ TEST_CASE("tls files: replaced ones are used by new connections, the old ones go
   REQUIRE(old_client->write("still here"));
   const std::string wire = old_client->take_wire();
   old_server->feed(wire);
-  std::string got(16 * 1024, '\0');
+  std::string got(std::size_t{16} * 1024, '\0');
   got.resize(old_server->read(got.data(), got.size()));
   CHECK(got == "still here");
   set_trace_level(Level::kInfo);
