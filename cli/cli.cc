@@ -355,12 +355,12 @@ std::optional<ApiAnswer> Cli::log_in(const Endpoint& at) {
   const std::string user = flags_.text("user");
   const std::size_t colon = user.find(':');
   if (!password_) {
-    password_ = flags_.has("password")       ? flags_.text("password")
-                : colon != std::string::npos ? user.substr(colon + 1)
+    password_ = flags_.has("password")       ? Password(flags_.text("password"))
+                : colon != std::string::npos ? Password(user.substr(colon + 1))
                                              : read_secret("Password for " + user + ": ");
   }
   Request request;
-  request.body = AuthenticateRequest{user.substr(0, colon), *password_};
+  request.body = AuthenticateRequest{user.substr(0, colon), password_->text()};
   client_->set_token("");
   const std::optional<std::string> json = encode_if_utf8(request);
   if (!json) std::exit(usage(kNotUtf8));
@@ -370,6 +370,7 @@ std::optional<ApiAnswer> Cli::log_in(const Endpoint& at) {
     logged_in_ = true;
     return std::nullopt;
   }
+  if (answer.reply.reason == Reason::kAuthFailed && password_->fall_back()) return log_in(at);
   // Where nobody need log in, etcd's tools do without it, too.
   if (answer.reply.reason == Reason::kAuthNotEnabled) logged_in_ = true;
   return logged_in_ ? std::nullopt : std::optional(std::move(answer));

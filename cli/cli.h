@@ -140,7 +140,7 @@ class Cli {
   bool logged_in_ = false;
   std::optional<std::size_t> live_endpoint_;  // forgotten when a call fails
   std::optional<Endpoint> only_member_at_;
-  std::optional<std::string> password_;  // kept, so that a second login does not prompt
+  std::optional<Password> password_;  // kept, so that a second login does not prompt
   Consistency consistency_;
   std::string session_;  // the token of --after, and then that of the latest reply
   Invocation call_;

@@ -49,8 +49,9 @@ AuthRequest with_password(Cli& cli, Action action, const std::string& word) {
   const std::size_t colon = word.find(':');
   AuthRequest request{.action = action, .user = word.substr(0, colon)};
   if (cli.flags().on("no-password")) return request;
-  request.secret = colon != std::string::npos ? word.substr(colon + 1)
-                                              : read_secret("Password for " + request.user + ": ");
+  request.secret = colon != std::string::npos
+                       ? word.substr(colon + 1)
+                       : read_secret("Password for " + request.user + ": ").text();
   return request;
 }
 

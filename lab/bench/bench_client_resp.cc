@@ -94,7 +94,7 @@ class RespBenchClient final : public BenchClient, private net::StreamEvents {
   }
 
   void on_connect() override {
-    plan_.user.empty() ? write({"PING"}) : write({"AUTH", plan_.user, plan_.password});
+    plan_.user.empty() ? write({"PING"}) : write({"AUTH", plan_.user, password_.text()});
   }
 
   void on_bytes(ByteView bytes) override {
@@ -119,6 +119,7 @@ class RespBenchClient final : public BenchClient, private net::StreamEvents {
     if (!ready_) {
       if (reply.outcome != Outcome::kOk) {
         const bool denied = reply.text.starts_with("NOAUTH") || reply.text.starts_with("WRONGPASS");
+        if (denied && password_.fall_back()) return on_connect();
         return close(std::string(reply.text), denied ? ErrorCode::kInvalid : ErrorCode::kNotFound);
       }
       if (!plan_.consistency.empty() && !std::exchange(levels_sent_, true)) {
@@ -147,6 +148,7 @@ class RespBenchClient final : public BenchClient, private net::StreamEvents {
 
   net::Loop& loop_;
   const BenchPlan& plan_;
+  Password password_ = plan_.password;
   const NodeAddress& at_;
   Listener& listener_;
   net::Timer timer_;

@@ -43,7 +43,7 @@ Result<NodeAddress> find_leader(BenchLoop& loop, const std::vector<NodeAddress>&
 Status fetch_tokens(BenchLoop& loop, BenchPlan& plan) {
   for (NodeAddress& at : plan.endpoints) {
     auto reply = post_to_gateway(loop, at, "/v3/auth/authenticate",
-                                 {{"name", plan.user}, {"password", plan.password}});
+                                 {{"name", plan.user}, {"password", plan.password.text()}});
     if (!reply) return std::unexpected(reply.error());
     const auto text = [&](const char* field) {
       return (*reply)[field].is_string() ? (*reply)[field].get<std::string>() : "";
@@ -51,7 +51,9 @@ Status fetch_tokens(BenchLoop& loop, BenchPlan& plan) {
     at.login_token = std::make_shared<std::string>(text("token"));
     const std::string why = text("message");
     if (!at.login_token->empty() || why.contains("authentication is not enabled")) continue;
-    return fail(why.contains("authentication failed") ? ErrorCode::kInvalid : ErrorCode::kNotFound,
+    const bool denied = why.contains("authentication failed");
+    if (denied && plan.password.fall_back()) return fetch_tokens(loop, plan);
+    return fail(denied ? ErrorCode::kInvalid : ErrorCode::kNotFound,
                 at.host_and_port() + ": cannot log in as " + plan.user + ": " + why);
   }
   return {};

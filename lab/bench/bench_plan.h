@@ -11,6 +11,7 @@
 
 #include "core/api/consistency.h"
 #include "core/util/metrics.h"
+#include "core/util/password.h"
 #include "core/util/time.h"
 #include "lab/bench/machine_load.h"
 #include "lab/run/client_transport.h"
@@ -55,7 +56,8 @@ struct BenchPlan {
   std::vector<NodeAddress> endpoints = {};    // connections are assigned round robin
   std::shared_ptr<net::TlsContext> tls = {};  // for the load; that of an endpoint offers HTTP/1.1
   BenchProtocol protocol = BenchProtocol::kGrpc;
-  std::string user = {}, password = {};  // no login if `user` is empty
+  std::string user = {};  // no login if it is empty
+  Password password = {};
   bool serializable = false;             // gRPC reads use the node's local state
   Consistency consistency = {};          // sent with every request
 

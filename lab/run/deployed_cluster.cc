@@ -202,15 +202,19 @@ Status TemporaryKeyspace::insist(const std::function<Status()>& attempt) {
 Status TemporaryKeyspace::connect() {
   for (std::uint32_t node = 0; node < cluster_.size(); ++node) attach(node, "");
   if (!options_.user.empty()) {
-    const AuthenticateRequest login{options_.user, options_.password};
+    Password password = options_.password;
+    const auto login = [&] { return AuthenticateRequest{options_.user, password.text()}; };
     const auto keep = [token = token_](const Reply& reply) {
       if (const auto* got = std::get_if<AuthenticateResult>(&reply.body)) *token = got->token;
     };
-    const Result<Reply> first = while_busy([&] { return call(0, login); });
+    const auto log_in = [&] { return while_busy([&] { return call(0, login()); }); };
+    Result<Reply> first = log_in();
+    if (!first && first.error().code == ErrorCode::kInvalid && password.fall_back())
+      first = log_in();
     if (!first) return std::unexpected(first.error());
     keep(*first);
-    renewal_.every(20 * kSecond, [this, login, keep, turn = 0U]() mutable {
-      cluster_.post(++turn % cluster_.size(), login, [keep](const Result<net::ApiReply>& got) {
+    renewal_.every(20 * kSecond, [this, again = login(), keep, turn = 0U]() mutable {
+      cluster_.post(++turn % cluster_.size(), again, [keep](const Result<net::ApiReply>& got) {
         if (got) keep(got->reply);
       });
     });

@@ -11,6 +11,7 @@
 #include <string>
 #include <vector>
 
+#include "core/util/password.h"
 #include "lab/run/nodes.h"
 
 namespace capstan::lab {
@@ -19,7 +20,8 @@ class ProcessRun;
 
 struct DeployedOptions {
   std::vector<NodeAddress> endpoints = {};  // n1, n2 and so on
-  std::string user = {}, password = {};
+  std::string user = {};
+  Password password = {};
   bool lab = false;  // the nodes inject the faults
   std::string lab_token = {};
   std::string fault_command = {}, heal_command = {};

@@ -23,10 +23,10 @@ node::Checked<NodeAddress> endpoint_from_flags(const node::Parsed& flags, const 
   return NodeAddress{at->host, static_cast<std::uint16_t>(at->port), *tls};
 }
 
-std::pair<std::string, std::string> login_from_flags(const node::Parsed& flags) {
+std::pair<std::string, Password> login_from_flags(const node::Parsed& flags) {
   const std::string user = flags.text("user"), name = user.substr(0, user.find(':'));
-  if (name.empty() || flags.has("password")) return {name, flags.text("password")};
-  if (name != user) return {name, user.substr(name.size() + 1)};
+  if (name.empty() || flags.has("password")) return {name, Password(flags.text("password"))};
+  if (name != user) return {name, Password(user.substr(name.size() + 1))};
   return {name, node::read_secret("Password for " + name + ": ")};
 }
 

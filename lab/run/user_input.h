@@ -9,6 +9,7 @@
 #include <utility>
 #include <vector>
 
+#include "core/util/password.h"
 #include "lab/run/client_transport.h"
 #include "node/config/options.h"
 
@@ -29,7 +30,7 @@ bool take_word(std::span<const std::string_view> words, std::string_view text, E
 node::Checked<NodeAddress> endpoint_from_flags(const node::Parsed& flags, const std::string& item,
                                                std::string_view accepted);
 // The name in --user and its password. Prompts if a name has no password.
-std::pair<std::string, std::string> login_from_flags(const node::Parsed& flags);
+std::pair<std::string, Password> login_from_flags(const node::Parsed& flags);
 
 // The value of --bandwidth in bits per second. 0: no limit.
 node::Checked<std::int64_t> bandwidth_flag(const node::Parsed& flags);

@@ -9,6 +9,7 @@
 #include <cerrno>
 #include <ctime>
 #include <fstream>
+#include <ranges>
 #include <system_error>
 #include <utility>
 
@@ -99,40 +100,61 @@ bool is_premature(const X509* certificate) {
   return X509_cmp_current_time(X509_get0_notBefore(certificate)) > 0;
 }
 
+bool is_valid(const X509* certificate) {
+  return !has_expired(certificate) && !is_premature(certificate);
+}
+
+// Whether a valid CA of `authority` or of the system has issued the certificate.
+bool has_trusted_issuer(X509* certificate, const TlsFile& authority) {
+  if (!authority.path.empty()) {
+    for (const CertificatePtr& each : certificates(authority).value_or(std::vector<CertificatePtr>())) {
+      if (X509_check_issued(each.get(), certificate) == X509_V_OK && is_valid(each.get())) return true;
+    }
+  }
+  const std::unique_ptr<X509_STORE, Releases<X509_STORE_free>> store(X509_STORE_new());
+  const std::unique_ptr<X509_STORE_CTX, Releases<X509_STORE_CTX_free>> search(X509_STORE_CTX_new());
+  CAPSTAN_ASSERT(store && search);
+  X509_STORE_set_default_paths(store.get());
+  X509* found = nullptr;
+  if (X509_STORE_CTX_init(search.get(), store.get(), certificate, nullptr) == 1)
+    X509_STORE_CTX_get1_issuer(&found, search.get(), certificate);
+  ERR_clear_error();
+  const CertificatePtr issuer(found);
+  return issuer && is_valid(issuer.get());
+}
+
 // The leaf and the intermediates that a peer needs to verify it. A chain file can also hold a root,
-// which the peer replaces with its own copy, or an old copy of a renewed intermediate.
-std::vector<X509*> verification_path(const std::vector<CertificatePtr>& chain) {
+// an old copy of a renewed intermediate, or the expired cross-signature of a trusted CA.
+std::vector<X509*> verification_path(const std::vector<CertificatePtr>& chain,
+                                     const TlsFile& authority) {
   std::vector<X509*> path{chain.front().get()};
   for (;;) {
     X509* issuer = nullptr;
     for (const CertificatePtr& each : chain) {
       if (X509_check_issued(each.get(), path.back()) != X509_V_OK) continue;
-      if (issuer == nullptr || has_expired(issuer) || is_premature(issuer)) issuer = each.get();
+      if (issuer == nullptr || !is_valid(issuer)) issuer = each.get();
     }
     if (issuer == nullptr || std::ranges::count(path, issuer) > 0 ||
         X509_check_issued(issuer, issuer) == X509_V_OK) {
       return path;
     }
+    const auto is_anchor = [&](X509* each) { return has_trusted_issuer(each, authority); };
+    if (!is_valid(issuer) && std::ranges::any_of(path, is_anchor)) return path;
     path.push_back(issuer);
   }
 }
 
-Status use_pair(SSL_CTX* ssl, const TlsFile& certificate, const TlsFile& key_file) {
+Status use_pair(SSL_CTX* ssl, const TlsFile& certificate, const TlsFile& key_file,
+                const TlsFile& authority) {
   Result<std::vector<CertificatePtr>> chain = certificates(certificate);
   if (!chain) return std::unexpected(chain.error());
   Result<KeyPtr> key = private_key(key_file);
   if (!key) return std::unexpected(key.error());
   X509* const own = chain->front().get();
-  const std::vector<X509*> path = verification_path(*chain);
-  for (const X509* each : path) {
-    // A certificate above the leaf's issuer can be a cross-signature that no peer needs.
-    if (each != own && each != path[1]) {
-      if (!has_expired(each)) continue;
-      trace(Level::kError, "certificate_expired",
-            named(certificate) + " contains an intermediate certificate that expired on " +
-                text_of(X509_get0_notAfter(each)) + "; renew or remove it.");
-      continue;
-    }
+  // A peer can trust a CA that this node does not know. An expired certificate above the leaf's
+  // issuer therefore does not prevent the start. expiries_of() reports it.
+  const std::vector<X509*> path = verification_path(*chain, authority);
+  for (const X509* each : path | std::views::take(2)) {
     const std::string subject = each == own ? "" : "contains an intermediate certificate that ";
     if (has_expired(each)) {
       return unfit(certificate,
@@ -227,7 +249,8 @@ Result<SslContextPtr> make(const TlsOptions& options, const TlsFile& certificate
   SSL_CTX_set_mode(ssl, SSL_MODE_NO_AUTO_CHAIN);
   SSL_CTX_set_max_cert_list(ssl, static_cast<long>(kTlsCertificatesBytesMax));
   if (!certificate.path.empty()) {
-    if (Status ok = use_pair(ssl, certificate, key); !ok) return std::unexpected(ok.error());
+    const Status ok = use_pair(ssl, certificate, key, options.authority);
+    if (!ok) return std::unexpected(ok.error());
   }
   if (!options.authority.path.empty()) {
     if (Status ok = use_authority(ssl, options.authority); !ok) return std::unexpected(ok.error());
@@ -258,9 +281,11 @@ std::vector<CertificateExpiry> expiries_of(const TlsOptions& options) {
     if (file->path.empty() || !file->text.empty()) continue;
     const Result<std::vector<CertificatePtr>> list = certificates(*file);
     if (!list) continue;  // it was replaced meanwhile, and will be read again
-    const auto first = std::ranges::min_element(*list, {}, [](const CertificatePtr& each) {
-      const ASN1_TIME* end = X509_get0_notAfter(each.get());
-      return std::pair(X509_cmp_current_time(end) < 0, wall_time_of(end));
+    std::vector<X509*> needed;
+    if (file != &options.authority) needed = verification_path(*list, options.authority);
+    const auto first = std::ranges::min_element(*list, {}, [&](const CertificatePtr& each) {
+      const bool is_obsolete = has_expired(each.get()) && std::ranges::count(needed, each.get()) == 0;
+      return std::pair(is_obsolete, wall_time_of(X509_get0_notAfter(each.get())));
     });
     const ASN1_TIME* end = X509_get0_notAfter(first->get());
     all.push_back({file->flag, wall_time_of(end), text_of(end)});

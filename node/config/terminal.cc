@@ -113,7 +113,7 @@ std::string read_stdin() {
   return out;
 }
 
-std::string read_secret(const std::string& prompt) {
+Password read_secret(const std::string& prompt) {
   termios shown{};
   const bool terminal = tcgetattr(STDIN_FILENO, &shown) == 0;
   if (terminal) {
@@ -128,7 +128,7 @@ std::string read_secret(const std::string& prompt) {
     tcsetattr(STDIN_FILENO, TCSAFLUSH, &shown);
     std::cerr << '\n';
   }
-  return line;
+  return Password::from_line(line);
 }
 
 std::string printable(std::string_view bytes) {

@@ -8,6 +8,7 @@
 #include <vector>
 
 #include "core/api/reply.h"
+#include "core/util/password.h"
 #include "core/util/time.h"
 #include "net/service/handler.h"
 
@@ -48,7 +49,7 @@ inline std::string comma_separated(const std::vector<std::string>& names) {
 // All of stdin.
 std::string read_stdin();
 // A line of stdin; from a terminal without showing it, after `prompt`.
-std::string read_secret(const std::string& prompt);
+Password read_secret(const std::string& prompt);
 
 // A word, or 'quoted with \x1b escapes' where it would disturb a terminal.
 std::string printable(std::string_view bytes);

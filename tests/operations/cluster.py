@@ -345,12 +345,12 @@ class Node:
         lines = [line for line in self.http("/metrics")[1].splitlines() if line[:1].isalpha()]
         return {series: float(value) for series, value in (x.rsplit(" ", 1) for x in lines)}
 
-    def cli(self, *arguments, check=True):
+    def cli(self, *arguments, check=True, input=""):
         """Runs a client command against this node and returns the CompletedProcess."""
         env = {"CAPSTAN_ENDPOINTS": self.address, "CAPSTAN_TIMEOUT": f"{DEADLINE:.0f}s"}
         if self.cluster.login:
             env["CAPSTAN_USER"] = ":".join(self.cluster.login)
-        return self.cluster.run(*arguments, check=check, program=self.program, env=env)
+        return self.cluster.run(*arguments, check=check, program=self.program, env=env, input=input)
 
 
 class Cluster:
@@ -405,11 +405,11 @@ class Cluster:
                      if not name.startswith(("CAPSTAN_", "ETCD", "NOTIFY_SOCKET"))}
         return inherited | {"XDG_CONFIG_HOME": str(self.directory)}
 
-    def run(self, *arguments, check=True, program=None, env=None):
+    def run(self, *arguments, check=True, program=None, env=None, input=""):
         """Runs an offline command, such as restore-backup, and returns the CompletedProcess."""
         command = [program or self.program, *map(str, arguments)]
         done = subprocess.run(command, env=self.environment() | (env or {}), cwd=self.directory,
-                              stdin=subprocess.DEVNULL, capture_output=True, errors="replace",
+                              input=input, capture_output=True, errors="replace",
                               timeout=3 * DEADLINE)
         if check and done.returncode != 0:
             raise Refused(f"`{' '.join(command[1:])}` exited with code {done.returncode}: "

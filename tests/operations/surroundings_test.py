@@ -5,7 +5,7 @@ import re
 import subprocess
 import xml.dom.minidom
 
-from cluster import DEADLINE, Cluster, assert_equal, case, main, node_case, wait_until
+from cluster import DEADLINE, Cluster, assert_equal, case, cluster_case, main, node_case, wait_until
 
 HOSTILE_FILES = {
     "comma.yml": ('{"name":"n1"},', "invalid YAML"),
@@ -42,6 +42,24 @@ def printed_commands_survive_a_shell(node):
                  r"keyspace set (.*) --consistency")]:
             advice = re.search(pattern, node.cli(*words, check=False).stderr)
             assert_equal(through_shell(advice[1]), [prefix])
+
+
+@cluster_case(on="cp", auth=True, size=2)
+def a_password_file_from_windows_sets_the_password_and_logs_in(cluster):
+    node, line = cluster.nodes[0], "\ufeffsecret\r\n"
+    node.cli("user", "add", "carol", input=line)
+    node.api("user_add", user="old", password=line[:-1])  # as 0.4.0 stored it
+    assert node.api("authenticate", user="carol", password="secret")["token"]
+    endpoints = "--endpoints=" + ",".join(each.address for each in cluster.nodes)
+    bench = ["bench", "--duration=200ms", "--warmup=0s", "--keys=10", "--rate=100"]
+    for user in ("carol", "old"):
+        node.api("user_grant", user=user, role="root")
+        cluster.wait_converged()
+        for command in (["put", "k", "v"], bench, [*bench, "--protocol=resp"],
+                        ["compare", "--levels=cp", "--fault=none", "--duration=1s"]):
+            cluster.run(*command, endpoints, f"--user={user}", input=line)
+            wrong = cluster.run(*command, endpoints, f"--user={user}", input="x\r\n", check=False)
+            assert wrong.returncode != 0 and "password" in wrong.stderr, (command, wrong)
 
 
 @case(HOSTILE_FILES)

@@ -4,6 +4,7 @@
 #include <doctest/doctest.h>
 
 #include <filesystem>
+#include <ctime>
 #include <fstream>
 
 #include "core/util/trace.h"
@@ -126,6 +127,28 @@ TEST_CASE("tls files: the issuer of the leaf must be valid, but not a cross-sign
   CHECK(TlsContext::load(files.server()));
   write_chain({.common_name = "a"}, {.common_name = "b", .valid_from_seconds = 600});
   CHECK(refusal(files.server()).contains("an intermediate certificate that is not valid before"));
+}
+
+TEST_CASE("tls files: an expired intermediate counts unless a certificate below it is trusted") {
+  const Files files;
+  const test::Authority upper(files.authority, {.common_name = "a", .valid_to_seconds = -60});
+  const test::Authority lower(upper, {.common_name = "b"});
+  lower.issue(files.path("server.pem"), files.path("server.key"));
+  lower.write(files.path("lower.pem"));
+  upper.write(files.path("upper.pem"));
+  for (const char* name : {"lower.pem", "upper.pem"}) {
+    std::ofstream(files.path("server.pem"), std::ios::app)
+        << std::ifstream(files.path(name)).rdbuf();
+  }
+  for (const std::string trusted : {"ca.pem", "upper.pem", "lower.pem"}) {
+    CAPTURE(trusted);
+    TlsOptions server = files.server(), client = files.client();
+    server.authority.path = client.authority.path = files.path(trusted);
+    const auto port = loaded(server);
+    const bool is_current = port->expiries().front().wall > std::time(nullptr) * kSecond;
+    CHECK(is_current == (trusted == "lower.pem"));
+    CHECK(is_current == (meet(loaded(client), port) == "met"));
+  }
 }
 
 TEST_CASE("tls files: replaced ones are used by new connections, the old ones go on") {
