@@ -187,6 +187,18 @@ class Host:
             f"ip link set {self}-out up && {sys.executable} -B "
             f"{Path(__file__).resolve().with_name('slow_link.py')} {self} {self}-out {seconds}")
 
+    @contextlib.contextmanager
+    def limited_to(self, rate):
+        """Limits the link in each direction to a rate of `tc`, such as 1mbit."""
+        ends = (self, "eth0"), (self.network.switch, self.name)
+        for side, device in ends:
+            side.sh(f"tc qdisc replace dev {device} root tbf rate {rate} burst 32kb latency 50ms")
+        try:
+            yield
+        finally:
+            for side, device in ends:
+                side.sh(f"tc qdisc delete dev {device} root")
+
     def log(self):
         return (self.home / "journal").read_text(errors="replace")
 

@@ -1,27 +1,29 @@
-"""Runs the clients whose writes the model checks.
+"""Runs the clients of one keyspace, whose writes the model checks.
 
-A client reads the whole key before each write, so no write hides the loss of an earlier one. In CP
-mode, it draws a node for each step. In AP mode, it changes its node only after an audit.
+A client reads the whole key before each write, so no write hides the loss of an earlier one. It
+draws a node for each step if the level of its keyspace allows that. Otherwise it changes its node
+only after an audit.
 """
 
 import collections
 import contextlib
 import copy
+import itertools
 import random
 import threading
 import time
 from concurrent.futures import ThreadPoolExecutor
 
 from cluster import CALL_ERRORS
-from connections import READS, Pool
+from connections import Pool
 from model import now_ms
-from write_model import ACKNOWLEDGED, FAILED, Key, SharedCounter, Violation
+from write_model import ACKNOWLEDGED, FAILED, Key, SharedCounter, SharedSession, Violation
 
-KEYS_PER_KIND, FIELDS, QUEUE_MAX = 6, 12, 20
+KEYS_PER_KIND, FIELDS, QUEUE_MAX, SESSIONS_PER_CLIENT = 6, 12, 20, 3
 LONG_TTL_MS, SHORT_TTL_MS = 900_000, 15_000  # a partition outlasts the short one
 
 
-def draw_write(rng, kind, value, ttl):
+def draw_write(rng, kind, value, ttl, has_conditions):
     """Returns the commands of one transaction. The sizes of the values do not grow over time."""
     text, field = f"{rng.getrandbits(48):x}", f"f{rng.randrange(FIELDS)}"
     amount, renew = rng.randrange(1, 1000), ("PEXPIRE", ttl)
@@ -29,8 +31,12 @@ def draw_write(rng, kind, value, ttl):
         return [("CAS", value if rng.random() < 0.8 else "outdated", text)]
     if rng.random() < 0.05:
         return [("DEL",)]
+    if kind == "stream":
+        number = int(value[-1][0].partition("-")[0]) + 1 if value else 1
+        return [("XADD", "MAXLEN", QUEUE_MAX, f"{number}-0", "text", text)]
     return rng.choice({
-        "string": [[("SET", text)], [("APPEND", text)]],
+        "string": [[("SET", text)], [("APPEND", text)]] + [[("SETNX", text)]] * has_conditions,
+        "cached": [[("SET", text * 170)]],
         "counter": [[("INCRBY", amount)], [("INCRBY", -amount)]],
         "queue": [[("LPOP",)]] + [[("RPUSH", text)]] * (2 if len(value or ()) < QUEUE_MAX else 0),
         "board": [[("ZADD", amount, field)], [("ZINCRBY", amount, field)], [("ZREM", field)]],
@@ -39,24 +45,24 @@ def draw_write(rng, kind, value, ttl):
 
 
 class Clients:
-    def __init__(self, site, rng, rate):
-        self._site, self._rng, self._pause = site, rng, len(site.hosts) / rate
-        self._is_cp = site.mode == "cp"
-        objects = ["object"] if self._is_cp else []
-        self._keys = [[Key(f"soak/model/{client}/{kind}/{number}", kind)
-                       for kind in [*READS, *objects] for number in range(KEYS_PER_KIND)]
+    def __init__(self, site, keyspace, rng, rate):
+        self._site, self.keyspace, self._rng = site, keyspace, rng
+        self._pause = len(site.hosts) / rate
+        self._keys = [[Key(f"{keyspace.prefix}{client}/{kind}/{number}", kind)
+                       for number, kind in enumerate(keyspace.kinds * KEYS_PER_KIND)]
                       for client in range(len(site.hosts))]
-        self._shared = [SharedCounter(f"soak/model/shared/{kind}", kind, self._is_cp)
-                        for kind in ["counter", *objects]]
+        self._shared = [SharedCounter(f"{keyspace.prefix}shared/{kind}", kind, keyspace.mode == "cp")
+                        for kind in ("counter", "object") if kind in keyspace.kinds]
+        self._sessions = []
         self._lock = threading.Lock()
         self.problems = []
         self.outcomes, self.errors = collections.Counter(), collections.Counter()
 
     def save(self):
-        return copy.deepcopy((self._keys, self._shared))
+        return copy.deepcopy((self._keys, self._shared, self._sessions))
 
     def restore(self, saved):
-        self._keys, self._shared = saved
+        self._keys, self._shared, self._sessions = saved
 
     def acknowledged(self):
         return sum(self.outcomes[outcome] for outcome in ACKNOWLEDGED)
@@ -69,8 +75,8 @@ class Clients:
         self._rng.shuffle(self._keys)
         stop = threading.Event()
         with ThreadPoolExecutor(len(self._keys)) as threads:
-            runs = [threads.submit(self._run, host, keys, ttl, self._rng.random(), stop)
-                    for host, keys in zip(self._site.hosts, self._keys)]
+            runs = [threads.submit(self._run, number, ttl, self._rng.random(), stop)
+                    for number in range(len(self._keys))]
             try:
                 yield
             finally:
@@ -91,6 +97,24 @@ class Clients:
                 with self._reporting([], counter):
                     counter.audit([int(pool.connection(host, counter).read(counter)[0] or 0)
                                    for host in self._site.hosts])
+            for session, host in itertools.product(self._sessions, self._site.hosts):
+                with self._reporting([], session):
+                    start = now_ms()
+                    value, _ = pool.connection(host, session).read(session)
+                    session.audit(host, value, start, now_ms())
+
+    def create_sessions(self, ttl):
+        """Replaces the shared sessions. The nodes must converge before the clients run."""
+        count = len(self._keys) * SESSIONS_PER_CLIENT if "session" in self.keyspace.kinds else 0
+        commands = [("DEL",), ("HSET", *itertools.chain(*SharedSession.FIELDS)), ("PEXPIRE", ttl)]
+        self._sessions = []
+        with contextlib.closing(Pool(self._site.tls)) as pool:
+            for number in range(count):
+                key = Key(f"{self.keyspace.prefix}shared/session/{number}", "session")
+                connection, start = pool.connection(self._rng.choice(self._site.hosts), key), now_ms()
+                outcome, replies = connection.write(key, commands)
+                assert outcome in ACKNOWLEDGED, f"{key.name}: {replies}"
+                self._sessions.append(SharedSession(key.name, ttl, start, now_ms()))
 
     @contextlib.contextmanager
     def _reporting(self, keys, key):
@@ -102,17 +126,21 @@ class Clients:
             if key in keys:
                 keys[keys.index(key)] = Key(key.name + "+", key.kind)
 
-    def _run(self, home, keys, ttl, seed, stop):
+    def _run(self, number, ttl, seed, stop):
         rng, due = random.Random(seed), time.monotonic()
-        with contextlib.closing(Pool(self._site.tls)) as pool:
+        home, keys = self._site.hosts[number], self._keys[number]
+        with contextlib.closing(Pool(self._site.tls, self.keyspace.level == "session")) as pool:
             while not stop.wait(max(due - time.monotonic(), 0)):
                 due = max(due + self._pause, time.monotonic())
-                host = rng.choice(self._site.hosts) if self._is_cp else home
-                key = rng.choice([key for key in keys if not key.pending] + self._shared * 3)
+                host = rng.choice(self._site.hosts) if self.keyspace.roams else home
+                key = rng.choice([key for key in keys if not key.pending] + self._shared * 3
+                                 + self._sessions * 2)
                 try:
                     with self._reporting(keys, key):
                         if key in self._shared:
                             self._increment(pool.connection(host, key), host, key)
+                        elif key in self._sessions:
+                            self._slide(pool.connection(host, key), host, number, rng)
                         else:
                             self._update(pool, host, key, rng,
                                          ttl if keys.index(key) % 3 else LONG_TTL_MS)
@@ -130,8 +158,8 @@ class Clients:
         key.read(host, value, deadline, start, now_ms())
         return value
 
-    def _write(self, connection, host, key, commands):
-        outcome, replies = connection.write(key, commands)
+    def _write(self, connection, host, key, commands, **how):
+        outcome, replies = connection.write(key, commands, **how)
         self._count(self.outcomes, outcome)
         if outcome not in ACKNOWLEDGED:
             self._count(self.errors, f"{host}: {replies!s:.200}")
@@ -139,12 +167,29 @@ class Clients:
 
     def _update(self, pool, host, key, rng, ttl):
         connection = pool.connection(host, key)
-        commands = draw_write(rng, key.kind, self._read(connection, host, key), ttl)
-        if self._is_cp and key.kind != "object":  # a node that serves reads refuses few writes
-            host = rng.choice(self._site.hosts)
-            connection = pool.connection(host, key)
+        has_conditions, how = self.keyspace.has_conditions, {}
+        commands = draw_write(rng, key.kind, self._read(connection, host, key), ttl, has_conditions)
+        if key.kind != "object":
+            how["as_script"] = has_conditions and rng.random() < 0.25
+            if self.keyspace.mode == "cp":  # a node that serves reads refuses few writes
+                host = rng.choice(self._site.hosts)
+                connection = pool.connection(host, key)
         start = now_ms()
-        key.wrote(host, commands, *self._write(connection, host, key, commands), start, now_ms())
+        key.wrote(host, commands, *self._write(connection, host, key, commands, **how), start,
+                  now_ms())
+
+    def _slide(self, connection, host, number, rng):
+        """Usually renews a session of this client. Otherwise removes from any session."""
+        if rng.random() < 0.04:
+            session = rng.choice(self._sessions)
+            command = rng.choice([("DEL",), ("HDEL", SharedSession.REMOVABLE[0])])
+        else:
+            session = rng.choice(self._sessions[number::len(self._keys)])
+            command = "PEXPIRE", session.ttl
+        start = now_ms()
+        outcome, replies = self._write(connection, host, session, [command])
+        session.wrote(command[0], outcome, replies[0] if outcome in ACKNOWLEDGED else None, start,
+                      now_ms())
 
     def _increment(self, connection, host, counter):
         if counter.kind == "counter":

@@ -4,6 +4,7 @@ import contextlib
 import http.client
 import json
 import math
+import types
 
 import resp_wire
 from cluster import CALL_ERRORS, Refused
@@ -11,9 +12,19 @@ from write_model import ACKNOWLEDGED, FAILED, UNKNOWN, Violation
 
 PORT, TIMEOUT = 2379, 20
 LOGIN = "app", "rabbit"
-ERRORS = {"CLUSTERDOWN": FAILED, "TRYAGAIN": FAILED, "UNKNOWN": UNKNOWN}
+ERRORS = {"CLUSTERDOWN": FAILED, "TRYAGAIN": FAILED, "STALE": FAILED, "UNKNOWN": UNKNOWN}
 READS = {"string": [("GET",)], "counter": [("GET",)], "queue": [("LRANGE", 0, -1)],
-         "board": [("ZRANGE", 0, -1, "WITHSCORES")], "session": [("HGETALL",), ("PEXPIRETIME",)]}
+         "board": [("ZRANGE", 0, -1, "WITHSCORES")], "session": [("HGETALL",), ("PEXPIRETIME",)],
+         "stream": [("XRANGE", "-", "+")], "cached": [("GET",)]}
+# Each argument is a command without its key.
+SCRIPT = """
+local replies = {}
+for number, text in ipairs(ARGV) do
+  local command = cjson.decode(text)
+  replies[number] = redis.call(table.remove(command, 1), KEYS[1], unpack(command))
+end
+return replies
+"""
 
 
 def get(host, tls, path):
@@ -38,11 +49,12 @@ def _decode(reply):
 
 
 class Redis:
-    def __init__(self, host, tls, login=LOGIN):
+    def __init__(self, host, tls, login=LOGIN, session=None):
+        """`session` holds the token that the connections of one client share."""
         self._connection = resp_wire.Connection(PORT, host.ip, tls, TIMEOUT)
         self.close = self._connection.close
-        self.broken = False
-        self.call(("AUTH", *login))
+        self.broken, self._session = False, session
+        self.call(("AUTH", *login), *([("CAPSTAN", "CONSISTENCY", "session")] if session else []))
 
     def call(self, *commands):
         try:
@@ -53,8 +65,11 @@ class Redis:
             raise
         return [_decode(reply) for reply in replies]
 
-    def _transact(self, key, commands, *after):
+    def _transact(self, key, commands, *after, as_script=False):
         """Returns the list of the commands' replies, followed by the replies to `after`."""
+        if as_script:
+            texts = [json.dumps([str(word) for word in command]) for command in commands]
+            return self.call(("EVAL", SCRIPT, 1, key.name, *texts), *after)
         commands = [(name, key.name, *arguments) for name, *arguments in commands]
         if len(commands) > 1:
             return self.call(("MULTI",), *commands, ("EXEC",), *after)[len(commands) + 1:]
@@ -63,23 +78,33 @@ class Redis:
 
     def read(self, key):
         """Returns the value and the deadline in the form of the model."""
+        if self._session and self._session.token:
+            self.call(("CAPSTAN", "AFTER", self._session.token))
         value, *deadline = self._transact(key, READS[key.kind])[0]
+        if key.kind == "stream":
+            value = [(entry, text) for entry, (_, text) in value]
         if key.kind in ("board", "session"):
             value = sorted(zip(value[::2], value[1::2]))
         if isinstance(value, list):
             value = tuple(value) or None
         return value, deadline[0] if deadline and deadline[0] >= 0 else math.inf
 
-    def write(self, key, commands):
+    def write(self, key, commands, as_script=False):
         """Returns the outcome, and the replies or the error."""
         try:
-            replies, (_, outcome, *_) = self._transact(key, commands, ("CAPSTAN", "OUTCOME"))
+            replies, (_, outcome, *_) = self._transact(key, commands, ("CAPSTAN", "OUTCOME"),
+                                                       as_script=as_script)
         except Refused as error:
             return ERRORS[str(error).split()[0]], str(error)
         except OSError as error:
             return UNKNOWN, repr(error)
         if outcome not in ACKNOWLEDGED:
             raise Violation(f"{key.name}: {commands} returned {replies}, but was {outcome}")
+        if self._session:
+            try:
+                self._session.token, = self.call(("CAPSTAN", "TOKEN"))
+            except CALL_ERRORS as error:  # without the token, another node need not show the write
+                return UNKNOWN, repr(error)
         return outcome, replies
 
 
@@ -133,8 +158,9 @@ class Http:
 class Pool:
     """The connections of one thread. Like a load balancer, it opens them only to ready nodes."""
 
-    def __init__(self, tls):
+    def __init__(self, tls, has_session=False):
         self._tls, self._open = tls, {}
+        self._session = types.SimpleNamespace(token=None) if has_session else None
 
     def connection(self, host, key):
         protocol = Http if key.kind == "object" else Redis
@@ -142,7 +168,8 @@ class Pool:
             self._open.pop((host, protocol)).close()
         if (host, protocol) not in self._open:
             get(host, self._tls, "/readyz")
-            self._open[host, protocol] = protocol(host, self._tls)
+            self._open[host, protocol] = (Http(host, self._tls) if protocol is Http
+                                          else Redis(host, self._tls, session=self._session))
         return self._open[host, protocol]
 
     def close(self):

@@ -77,6 +77,13 @@ class Deployment:
         return [f"{host} has raised {name}" for host in self.hosts
                 for name, value in self.metrics(host).items() if name in ALARMS and value]
 
+    def above_quota(self, prefix, quota):
+        pattern = rf'(?m)^capstan_keyspace_used_bytes{{.*"{prefix}".* (\S+)$'
+        sizes = {host: float(re.search(pattern, get(host, self.tls, "/metrics"))[1])
+                 for host in self.hosts}
+        return [f"{prefix} has {size} bytes on {host}" for host, size in sizes.items()
+                if size > quota]
+
     def new_log_errors(self):
         errors = []
         for host, start in self._logged.items():

@@ -3,14 +3,19 @@
 A fault takes the deployment, the affected host and a function that waits during the outage.
 """
 
+import itertools
 import json
+import os
 import subprocess
 import sys
 
+import keyspaces
 from cluster import NEWEST_VERSION, assert_equal, options, wait_until
 from deployment import ROOT_LOGIN
 from hosts import CONFIG, ROOT
 from old_release import RELEASES
+
+SLOW_LINK, BACKLOG_KEYS = "1mbit", 1000
 
 
 def upgrade(site, *_):
@@ -71,6 +76,37 @@ def isolate(site, host, wait):
 
 def cut_one_link(site, host, wait):
     _partition(site, host, [site.hosts[site.hosts.index(host) - 1]], wait)
+
+
+def heal_over_slow_link(site, host, wait):
+    """The host catches up with a backlog that takes its link 8 s."""
+    source = site.hosts[site.hosts.index(host) - 1]
+    keys = [f"soak/backlog/{number}" for number in range(BACKLOG_KEYS)]
+
+    def write_backlog():
+        values = [os.urandom(500).hex() for _ in keys]
+        wait()
+        wait_until(lambda: site.redis(source, "MSET", *itertools.chain(*zip(keys, values))),
+                   "the backlog")
+
+    with host.limited_to(SLOW_LINK):
+        isolate(site, host, write_backlog)
+        wait_until(lambda: site.redis(host, "EXISTS", *keys[::50]) == len(keys[::50]), "the heal")
+    wait_until(lambda: site.redis(source, "DEL", *keys) is not None, "the delete of the backlog")
+
+
+def create_keyspaces(site, *_):
+    for keyspace in keyspaces.others(site.mode):
+        for command in keyspace.commands(site.mode):
+            site.hosts[0].capstan(f"{command} --timeout=50s")
+
+
+def switch_mode(_site, host, _wait):
+    """docs/switching.md."""
+    prefix = keyspaces.SWITCHED.prefix
+    modes = {rule["prefix"]: rule["mode"]
+             for rule in json.loads(host.capstan("keyspace list --json"))["keyspaces"]}
+    host.capstan(f"switch-mode {prefix} --mode={'ap' if modes[prefix] == 'cp' else 'cp'}")
 
 
 def replace_disk(_site, host, wait):

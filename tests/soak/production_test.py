@@ -1,8 +1,8 @@
 """A secure cluster under application loads keeps every acknowledged write and shows no trend.
 
-The first half of the run has an upgrade from the latest release, kills, partitions, replaced disks
-and restored backups. The second half measures memory, descriptors, disk use and latency without a
-restart.
+The first half of the run has an upgrade from the latest release, kills, partitions, a slow link,
+replaced disks, restored backups, new keyspaces and mode switches. The second half measures memory,
+descriptors, disk use and latency without a restart.
 """
 
 import argparse

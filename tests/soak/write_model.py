@@ -27,6 +27,10 @@ def execute(value, name, *arguments):
     match name, *arguments:
         case "SET", text:
             return text, "OK"
+        case "SETNX", text:
+            return (text, 1) if value is None else (value, 0)
+        case "XADD", "MAXLEN", length, entry, _, text:
+            return (*(value or ()), (entry, text))[-length:], entry
         case "APPEND", text:
             return (value or "") + text, len((value or "") + text)
         case "CAS", expected, text:
@@ -71,12 +75,6 @@ def _transact(state, commands, start, end):
     return state, replies
 
 
-def _after_expiry(states, start, end):
-    """The states that a request between these times can find."""
-    return ({state for state in states if start <= state.latest}
-            | {State() for state in states if state.earliest <= end})
-
-
 class Key:
     """A key with one writer. After an unknown outcome, it takes no write until settle()."""
 
@@ -94,7 +92,7 @@ class Key:
             self.pending = commands, start
         elif outcome in ACKNOWLEDGED:
             results = [_transact(state, commands, start, end)
-                       for state in _after_expiry(self._states, start, end)]
+                       for state in self._possible(start, end)]
             self._narrow({state for state, expected in results if expected == replies})
 
     def settle(self, now):
@@ -102,14 +100,20 @@ class Key:
         if self.pending:
             (commands, start), self.pending = self.pending, None
             self._states |= {_transact(state, commands, start, now)[0]
-                             for state in _after_expiry(self._states, start, now)}
+                             for state in self._possible(start, now)}
 
     def read(self, node, value, deadline, start, end):
         """Checks the whole value. The deadline of a key without a TTL is infinite."""
         assert not self.pending
         self._history.append(f"{start}..{end} {node}: read {value}, deadline {deadline}")
-        self._narrow({state for state in _after_expiry(self._states, start, end)
+        self._narrow({state for state in self._possible(start, end)
                       if state.value == value and state.earliest <= deadline <= state.latest})
+
+    def _possible(self, start, end):
+        """The states that a request between these times can find."""
+        may_be_evicted = self.kind == "cached"
+        return ({state for state in self._states if start <= state.latest}
+                | {State() for state in self._states if state.earliest <= end or may_be_evicted})
 
     def _narrow(self, states):
         if not states:
@@ -143,3 +147,44 @@ class SharedCounter:
             if result not in possible or (self._linearizable and count > 1):
                 raise Violation(f"{self.name}: {count} increments returned {result}, "
                                 f"while the counter covered {possible}")
+
+
+class SharedSession:
+    """A hash with a sliding TTL. One client renews it, and any client may delete it or one field.
+
+    The clients can be on different sides of a partition. The rules are those of "Expiry and
+    deletion" in docs/consistency.md.
+    """
+
+    kind = "session"
+    FIELDS = KEPT, REMOVABLE = ("id", "1"), ("role", "admin")
+
+    def __init__(self, name, ttl, start, end):
+        self.name, self.ttl = name, ttl
+        # Threads only append. The creation counts as the first renewal.
+        self._writes = [("PEXPIRE", OK, 1, start, end)]
+
+    def wrote(self, command, outcome, reply, start, end):
+        if outcome != FAILED:
+            self._writes.append((command, outcome, reply, start, end))
+
+    def _times(self, command, certain):
+        """The start and end of each such write that had an effect, or else that may have had one."""
+        return [(start, end if outcome != UNKNOWN else math.inf)
+                for name, outcome, reply, start, end in self._writes if name == command
+                and (not certain if outcome == UNKNOWN else reply == 1 or name == "DEL")]
+
+    def audit(self, node, value, start, end):
+        """Checks the fields that a node returned between these times, while no client writes."""
+        earliest = max(time for time, _ in self._times("PEXPIRE", True)) - CLOCK_TOLERANCE_MS
+        latest = max(time for _, time in self._times("PEXPIRE", False)) + CLOCK_TOLERANCE_MS
+        allowed = []
+        if self._times("DEL", False) or earliest + self.ttl <= end:
+            allowed.append(None)
+        if not self._times("DEL", True) and start <= latest + self.ttl:
+            allowed += [(self.KEPT,)] if self._times("HDEL", False) else []
+            allowed += [] if self._times("HDEL", True) else [self.FIELDS]
+        if value not in allowed:
+            removals = [write for write in self._writes if write[0] != "PEXPIRE"]
+            raise Violation(f"{self.name}: {node} holds {value} at {start}, expected one of "
+                            f"{allowed}; removals {removals[:4]}, last writes {self._writes[-4:]}")

@@ -20,6 +20,9 @@ HISTORIES = {
     "pop": [(("RPUSH", "a"), 1, ("a",)), (("LPOP",), "a", None)],
     "hash": [(("HSET", "f", "a"), 1, (("f", "a"),)), (("HDEL", "f"), 1, None)],
     "board": [(("ZADD", 1, "m"), 1, (("m", "1"),)), (("ZINCRBY", 2, "m"), "3", (("m", "3"),))],
+    "condition": [(("SETNX", "a"), 1, "a"), (("SET", "b"), "OK", "b")],
+    "stream": [(("XADD", "MAXLEN", 1, "1-0", "f", "a"), "1-0", (("1-0", "a"),)),
+               (("XADD", "MAXLEN", 1, "2-0", "f", "b"), "2-0", (("2-0", "b"),))],
     "object": [(("CAS", None, "a"), True, "a"), (("CAS", "a", "b"), True, "b")],
 }
 
@@ -79,6 +82,39 @@ class Keys(unittest.TestCase):
             key.wrote("n1", [("HSET", "f", "a"), ("PEXPIRE", 30_000)], "ok", [1, 1], 0, 0)
             key.wrote("n1", [("PEXPIRE", 30_000)], "ok-local", [1], 20_000, 20_000)
             self.assertEqual(may_hold(key, value, deadline, at), expected, (value, deadline, at))
+
+    def test_an_evicted_value_does_not_return(self):
+        key = model.Key("k", "cached")
+        for text in "ab":
+            key.wrote("n1", [("SET", text)], "ok", ["OK"], 0, 0)
+        self.assertEqual([may_hold(key, value) for value in ("a", "b", None, "b")],
+                         [False, True, True, False])
+
+
+class SharedSessions(unittest.TestCase):
+    WHOLE, PART = model.SharedSession.FIELDS, (model.SharedSession.KEPT,)
+
+    def allowed(self, *writes, at=40_000):
+        session = model.SharedSession("k", 30_000, 0, 0)
+        for command, outcome, reply in writes:
+            session.wrote(command, outcome, reply, 20_000, 20_000)
+        return [value for value in (None, self.PART, self.WHOLE)
+                if accepts(session.audit, "n1", value, at, at)]
+
+    def test_only_a_renewal_that_found_the_key_extends_it(self):
+        self.assertEqual(self.allowed(("PEXPIRE", "ok-local", 1)), [self.WHOLE])
+        self.assertEqual(self.allowed(("PEXPIRE", "ok-local", 1), at=60_000), [None])
+        self.assertEqual(self.allowed(("PEXPIRE", "ok", 0)), [None])
+        self.assertEqual(self.allowed(("PEXPIRE", "failed", None)), [None])
+        self.assertEqual(self.allowed(("PEXPIRE", "unknown", None)), [None, self.WHOLE])
+
+    def test_a_removal_wins_over_a_renewal(self):
+        for removal, expected in [(("DEL", "ok-local", 1), [None]), (("DEL", "ok", 0), [None]),
+                                  (("DEL", "unknown", None), [None, self.WHOLE]),
+                                  (("HDEL", "ok", 1), [self.PART]),
+                                  (("HDEL", "ok", 0), [self.WHOLE]),
+                                  (("HDEL", "unknown", None), [self.PART, self.WHOLE])]:
+            self.assertEqual(self.allowed(removal, ("PEXPIRE", "ok", 1)), expected, removal)
 
 
 class SharedCounters(unittest.TestCase):
