@@ -29,7 +29,8 @@ TARGET, TARGET_EXTRA_SECONDS = 1.5, 3
 
 
 def trial(program: str, layout: str, *arguments: int | str) -> Json:
-    command = [sys.executable, "-B", "tests/operations/heal_trial.py", program,
+    command = [sys.executable, "-B", "tests/operations/run.py",
+               "tests/operations/network/heal_trial.py", program,
                *map(str, (*LAYOUTS[layout], *arguments))]
     result: Json = json.loads(subprocess.check_output(command, cwd=ROOT))
     return result

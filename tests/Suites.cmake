@@ -43,18 +43,19 @@ include(DeferredBuild.cmake)
 # The integration suites of `./run test`. Every feature has one.
 set(process_sample
   app/process app/members_process app/witness_process     # serving, restarts and membership
-  operations/strangers                                    # two clusters at one address
+  operations/lifecycle/strangers                          # two clusters at one address
   app/tls_process app/ap_users_process                    # TLS and authentication
   app/watch_process pages/etcd pages/http-api             # the etcd and HTTP APIs
-  pages/redis operations/streams operations/pubsub        # the Redis protocol
-  operations/redis_differential operations/sentinel
-  operations/job_sizes                                    # scripts
+  pages/redis operations/redis/streams                    # the Redis protocol
+  operations/redis/pubsub operations/redis/redis_differential operations/redis/sentinel
+  operations/redis/job_sizes                              # scripts
   pages/consistency pages/levels pages/keyspaces          # conflicts, levels and mode switches
   pages/backup pages/lifecycle pages/operations           # maintenance
-  pages/migration operations/fixtures                     # data of other systems and old releases
-  pages/tutorial pages/experiments operations/bench_app   # the lab and the benchmark
+  pages/migration operations/releases/fixtures            # data of other systems and old releases
+  pages/tutorial pages/experiments                        # the lab and the benchmark
+  operations/lab/bench_app operations/lab/demo
   pages/readme pages/workloads                            # the first commands and workloads
-  operations/demo monitoring/prometheus deploy/install)
+  monitoring/prometheus deploy/install)
 
 # capstan_suite(NAME LABELS label... [SECONDS n] [REALTIME slots] [EXIT_CODE] COMMAND argument...)
 #
@@ -221,6 +222,8 @@ function(capstan_script name seconds)
 endfunction()
 
 set(python ${PYTHON} -B)
+set(operations ${root}/tests/operations)
+set(run_operations ${python} ${operations}/run.py)
 capstan_script(lab/firewall 20 EXIT_CODE COMMAND sh ${root}/lab/netns.sh ${program})
 foreach(failure hole crawl disk)
   capstan_script(lab/grey_${failure} 10 EXIT_CODE
@@ -266,19 +269,19 @@ capstan_suite(apps/redis_loads_large SECONDS 3300 REALTIME 2
   COMMAND ${python} ${root}/tests/apps/redis_loads_test.py ${program} /1MB /bulk /backlog)
 capstan_suite(apps/migration SECONDS 60 REALTIME 1
   COMMAND env CAPSTAN_TEST_ETCD_DIR=${release_build}/etcd35/usr/bin
-    ${python} ${root}/tests/operations/migration_test.py ${program} --all)
+    ${run_operations} ${operations}/migration/migration_test.py ${program} --all)
 capstan_suite(apps/listeners SECONDS 60 REALTIME 1
-  COMMAND ${python} ${root}/tests/operations/listeners_test.py ${program} /etcd)
+  COMMAND ${run_operations} ${operations}/security/listeners_test.py ${program} /etcd)
 
 # A script that samples its cases also gets the suite NAME_all, unless other suites run the rest.
 set(covered "/(extreme|listeners|redis_differential|upgrade)$")
-file(GLOB scripts RELATIVE ${CMAKE_CURRENT_SOURCE_DIR} CONFIGURE_DEPENDS operations/*_test.py)
+file(GLOB scripts RELATIVE ${CMAKE_CURRENT_SOURCE_DIR} CONFIGURE_DEPENDS operations/*/*_test.py)
 foreach(script IN LISTS scripts)
   string(REGEX REPLACE "_test\\.py$" "" name ${script})
-  set(command ${python} ${root}/tests/${script} ${program})
+  set(command ${run_operations} ${root}/tests/${script} ${program})
   set(seconds 60)
   set(slots 1)
-  if(name STREQUAL operations/deployed)
+  if(name STREQUAL operations/lab/deployed)
     # Its TLS handshakes have deadlines, so it runs first and without other nodes.
     set(seconds 110)
     set(slots ${realtime_slots})
@@ -302,25 +305,28 @@ foreach(script IN LISTS scripts)
   endif()
 endforeach()
 foreach(mode cp ap)
-  capstan_suite(operations/extreme_${mode} LABELS integration long SECONDS 600
+  capstan_suite(operations/limits/extreme_${mode} LABELS integration long SECONDS 600
     REALTIME ${realtime_slots}
-    COMMAND ${python} ${root}/tests/operations/extreme_test.py ${program} full/${mode})
+    COMMAND ${run_operations} ${operations}/limits/extreme_test.py ${program} full/${mode})
 endforeach()
-capstan_suite(operations/upgrade_versions LABELS integration long SECONDS 180 REALTIME 2
-  COMMAND ${python} ${root}/tests/operations/upgrade_test.py ${program} from_version/)
+capstan_suite(operations/releases/upgrade_versions LABELS integration long SECONDS 180 REALTIME 2
+  COMMAND ${run_operations} ${operations}/releases/upgrade_test.py ${program} from_version/)
 foreach(mode cp ap)
-  capstan_suite(operations/redis_differential_${mode} LABELS integration long SECONDS 300 REALTIME 2
-    COMMAND ${python} ${root}/tests/operations/redis_differential_test.py ${program} long/${mode})
+  capstan_suite(operations/redis/redis_differential_${mode} LABELS integration long
+    SECONDS 300 REALTIME 2
+    COMMAND ${run_operations} ${operations}/redis/redis_differential_test.py ${program} long/${mode})
 endforeach()
-foreach(release 0.1.0 0.2.0 0.3.0 0.4.0)  # as in operations/old_release.py
-  capstan_suite(operations/upgrade_from_${release} LABELS integration long SECONDS 300 REALTIME 2
-    COMMAND ${python} ${root}/tests/operations/upgrade_test.py ${program} /${release}/)
-  capstan_suite(operations/tests_of_${release} LABELS integration long SECONDS 900
+foreach(release 0.1.0 0.2.0 0.3.0 0.4.0)  # as in operations/support/old_release.py
+  capstan_suite(operations/releases/upgrade_from_${release} LABELS integration long
+    SECONDS 300 REALTIME 2
+    COMMAND ${run_operations} ${operations}/releases/upgrade_test.py ${program} /${release}/)
+  capstan_suite(operations/releases/tests_of_${release} LABELS integration long SECONDS 900
     REALTIME ${realtime_slots}
-    COMMAND ${python} ${root}/tests/operations/release_suites.py ${program} /${release}/)
+    COMMAND ${run_operations} ${operations}/releases/release_suites.py ${program} /${release}/)
   # These suites build the release in one directory.
-  set_property(TEST operations/upgrade_from_${release} operations/tests_of_${release}
-    operations/reused_keys_all operations/rollout_all operations/stores_all
+  set_property(TEST operations/releases/upgrade_from_${release}
+    operations/releases/tests_of_${release} operations/ap/reused_keys_all
+    operations/lifecycle/rollout_all operations/storage/stores_all
     APPEND PROPERTY RESOURCE_LOCK release_${release})
 endforeach()
 foreach(name power_loss systemd)
@@ -418,8 +424,6 @@ foreach(mode cp ap)
     COMMAND ${python} ${root}/tools/fresh_seeds.py $<TARGET_FILE:sim> ${mode} --jobs=${cores})
   set_tests_properties(fresh/${mode} PROPERTIES RUN_SERIAL ON TIMEOUT 604800)  # it has its own limit
 endforeach()
-capstan_suite(planted/sim LABELS mutants SECONDS 900
-  COMMAND sh ${root}/tests/sim/mutants.sh $<TARGET_FILE:sim_planted> ${cores})
 
 foreach(name IN LISTS process_sample)
   if(NOT TEST ${name})

@@ -9,7 +9,7 @@ import sys
 import tempfile
 from pathlib import Path
 
-sys.path.append(str(Path(__file__).resolve().parents[1] / "operations"))
+sys.path.append(str(Path(__file__).resolve().parents[1] / "operations/support"))
 from cluster import Cluster, wait_until
 
 try:

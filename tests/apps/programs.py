@@ -11,7 +11,7 @@ import sys
 from pathlib import Path
 
 ROOT = Path(__file__).resolve().parents[2]
-sys.path.append(str(ROOT / "tests/operations"))
+sys.path.append(str(ROOT / "tests/operations/support"))
 from cluster import DEADLINE, Exited, Refused, Skip  # noqa: E402
 
 # etcd's default timings. Capstan's shorter ones cause extra elections on a loaded machine.

@@ -41,7 +41,7 @@ def enter(program):
         if trial.returncode != 0:
             return "network namespaces are unavailable: " + trial.stderr.decode().strip()
         os.environ[MARKER] = "1"
-        os.execvp("unshare", UNSHARE + [sys.executable, "-B"] + sys.argv)
+        os.execvp("unshare", UNSHARE + [sys.executable, "-B"] + sys.orig_argv[1:])
     shell(f"mount -n -t tmpfs -o size=4g tmpfs /run; mkdir /run/bin; touch {PROGRAM}")
     subprocess.run(["mount", "--bind", program, PROGRAM], check=True)
     shell("ip link add switch up type bridge")

@@ -34,7 +34,7 @@ Words split(const std::string& text, char separator) {
 // The text of a file in tests/operations between two markers.
 std::string sample_text(const std::string& file, const std::string& from, const std::string& to) {
   std::ostringstream contents;
-  contents << std::ifstream(test::source_dir() + "/tests/operations/" + file).rdbuf();
+  contents << std::ifstream(test::source_dir() + "/tests/operations/support/" + file).rdbuf();
   const std::string text = contents.str();
   const std::size_t start = text.find(from);
   CAPSTAN_ASSERT(start != std::string::npos);

@@ -242,7 +242,8 @@ def embedded_files_are_complete():
 
 @case(["logged_scripts", "one_directory_restores/ap/0.3.0/n3", "sorted_run_opens"])
 def released_files_open_on_arm64(name):
-    run(sys.executable, "-B", ROOT / "tests/operations/fixtures_test.py", emulated_program(), name)
+    run(sys.executable, "-B", ROOT / "tests/operations/run.py",
+        ROOT / "tests/operations/releases/fixtures_test.py", emulated_program(), name)
 
 
 if __name__ == "__main__":

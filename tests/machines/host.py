@@ -12,7 +12,7 @@ import tempfile
 from pathlib import Path
 
 ROOT = Path(__file__).resolve().parents[2]
-sys.path.append(str(ROOT / "tests/operations"))
+sys.path.append(str(ROOT / "tests/operations/support"))
 from cluster import DEADLINE, Refused, Skip  # noqa: E402
 
 SLOW_DEADLINE = 5 * DEADLINE  # for a boot or an installation

@@ -15,7 +15,7 @@ import time
 import traceback
 from pathlib import Path
 
-sys.path.insert(0, str(Path(__file__).resolve().parents[1] / "operations"))
+sys.path.insert(0, str(Path(__file__).resolve().parents[1] / "operations/support"))
 
 import old_release  # noqa: E402
 from cluster import MODES, Skip, options  # noqa: E402

@@ -7,7 +7,7 @@ import unittest
 from pathlib import Path
 
 TESTS = Path(__file__).resolve().parents[1]
-sys.path[:0] = [str(TESTS / "soak"), str(TESTS / "operations")]
+sys.path[:0] = [str(TESTS / "soak"), str(TESTS / "operations/support")]
 trend = importlib.import_module("trend")
 model = importlib.import_module("write_model")
 

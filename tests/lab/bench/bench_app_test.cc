@@ -1,4 +1,4 @@
-// The faults that a correct server cannot be made to show. tests/operations/bench_app_test.py
+// The faults that a correct server cannot be made to show. tests/operations/lab/bench_app_test.py
 // covers the others.
 #include "lab/bench/bench_app.h"
 

@@ -1,4 +1,4 @@
-// tests/operations/migration_test.py checks the reader and the writer against real etcd.
+// tests/operations/migration/migration_test.py checks the reader and the writer against real etcd.
 #include "node/server/bolt_reader.h"
 
 #include <doctest/doctest.h>

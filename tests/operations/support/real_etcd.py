@@ -11,7 +11,7 @@ from pathlib import Path
 
 from cluster import DEADLINE, HOST, Refused, Skip, free_port, wait_until
 
-ROOT = Path(__file__).resolve().parents[2]
+ROOT = Path(__file__).resolve().parents[3]
 # CAPSTAN_TEST_ETCD_DIR selects another release. It holds etcd, etcdctl and possibly etcdutl.
 TOOLS = os.environ.get("CAPSTAN_TEST_ETCD_DIR") or f"{os.environ['PATH']}:{ROOT}/build/etcd/usr/bin"
 LOGINS = {"root": "root-secret", "reader": "reader-secret"}

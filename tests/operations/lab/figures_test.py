@@ -18,7 +18,7 @@ from pathlib import Path
 from cases import Skip, case, main, options
 from cluster import wait_until
 
-ROOT = Path(__file__).resolve().parents[2]
+ROOT = Path(__file__).resolve().parents[3]
 RECOUNT = ROOT / "lab" / "recount.py"
 os.environ["PATH"] += f":{ROOT}/build/etcd/usr/bin"  # see tools/packages.sh
 SCENARIOS = ["default", "none", "minority-leader", "minority-follower", "deaf", "deaf-leader",

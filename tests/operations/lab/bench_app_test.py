@@ -14,7 +14,7 @@ from cluster import (AP_IN_CP, CP_IN_AP, DEADLINE, HOST, assert_equal, case, clu
                      wait_until)
 from resp_wire import redis_server
 
-ROOT = Path(__file__).resolve().parents[2]
+ROOT = Path(__file__).resolve().parents[3]
 REQUESTS = {"sessions": {"GETEX", "SET", "DEL"}, "queue": {"LPUSH", "RPOPLPUSH", "LREM"},
             "leaderboard": {"ZINCRBY", "ZSCORE", "ZREVRANK", "ZREVRANGE"},
             "kubernetes": {"update", "conflict", "get", "list page", "watch"}}

@@ -11,7 +11,7 @@ from cluster import (HOST, MODES, Cluster, Refused, Skip, assert_equal, case,
 from data_types import DATA_TYPES, command
 from resp_wire import Connection
 
-EXPORTER = Path(__file__).parents[2] / "build/redis-exporter/usr/bin/prometheus-redis-exporter"
+EXPORTER = Path(__file__).parents[3] / "build/redis-exporter/usr/bin/prometheus-redis-exporter"
 
 
 def info(node, *sections):

@@ -24,7 +24,7 @@ from pathlib import Path
 
 from cluster import DEADLINE, Refused, Skip, options, wait_until
 
-ROOT = Path(__file__).resolve().parents[2]
+ROOT = Path(__file__).resolve().parents[3]
 PATH = os.environ["PATH"] + ":/usr/sbin:/sbin"
 NUMBERS = range(1, 10)
 CONFIG = "/etc/capstan/server.toml"

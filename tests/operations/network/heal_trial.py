@@ -1,6 +1,6 @@
 """Measures one heal over a link with a capacity, and prints the result as JSON.
 
-Usage: heal_trial.py PROGRAM cp|ap|redis NEAR FAR MEGABITS RTT_MS BYTES [steady]
+Usage: run.py network/heal_trial.py PROGRAM cp|ap|redis NEAR FAR MEGABITS RTT_MS BYTES [steady]
 
 The near site takes BYTES of writes during a partition. With `steady`, there is no partition, and
 the writes arrive at 100 per second. bench/heal_rate.py runs this.

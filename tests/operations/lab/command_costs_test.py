@@ -11,7 +11,7 @@ from pathlib import Path
 from cases import Skip, options
 from cluster import MODES, assert_equal, case, cluster_case, main
 
-BENCH = Path(__file__).resolve().parents[2] / "bench"
+BENCH = Path(__file__).resolve().parents[3] / "bench"
 sys.path.append(str(BENCH))
 command_cases, meter, servers = map(importlib.import_module,
                                     ["command_cases", "command_meter", "servers"])

@@ -89,7 +89,7 @@ def a_long_error_keeps_its_grpc_status(node):
 
 @case(["/capstan/", "/"], sample=lambda _: False)
 def the_documented_proxy_works(prefix):
-    root = Path(__file__).resolve().parents[2]
+    root = Path(__file__).resolve().parents[3]
     guide = (root / "docs/how-to.md").read_text()
     if not (program := shutil.which("nginx", path=f"/usr/sbin:{root}/build/nginx/usr/sbin")):
         raise Skip("nginx is not installed")

@@ -11,7 +11,7 @@
 
     main()
 
-Usage: /usr/bin/python3 -B TOPIC_test.py PROGRAM [PART_OF_A_CASE_NAME...] [--all] [--list] [--keep]
+Usage: run.py SUBJECT/NAME_test.py PROGRAM [PART_OF_A_CASE_NAME...] [--all] [--list] [--keep]
 """
 
 import contextlib

@@ -79,7 +79,7 @@ class Link:
                 self.sites[name] = cleanup.enter_context(contextlib.closing(_Namespace()))
                 self._connect(name, index)
             if self.round_trip:
-                script = Path(__file__).resolve().with_name("slow_link.py")
+                script = Path(__file__).resolve().parents[1] / "support/slow_link.py"
                 forwarder = subprocess.Popen(
                     ["setpriv", "--pdeathsig=KILL", *self._router.enter, sys.executable, "-B",
                      script, "near", "far", str(self.round_trip / 2), "--foreground"])

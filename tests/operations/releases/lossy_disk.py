@@ -8,7 +8,7 @@ from pathlib import Path
 
 from cluster import Skip
 
-ROOT = Path(__file__).resolve().parents[2]
+ROOT = Path(__file__).resolve().parents[3]
 SECTOR = 512
 RECORD = struct.Struct("IIQQQ")  # JournalRecord
 CONTROL = struct.Struct("IIq")  # DiskControl

@@ -9,7 +9,7 @@ from pathlib import Path
 
 from cases import Skip
 
-ROOT = Path(__file__).resolve().parents[2]
+ROOT = Path(__file__).resolve().parents[3]
 
 
 @dataclass(frozen=True)

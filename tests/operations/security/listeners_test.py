@@ -13,7 +13,7 @@ from authority import Authority
 from cluster import (DEADLINE, HOST, MODES, Cluster, Node, Refused, Skip, assert_equal, case,
                      cluster_case, eventually_equal, free_port, main, wait_until)
 
-ETCD = Path(__file__).resolve().parents[2] / "build/etcd35/usr/bin/etcd"
+ETCD = Path(__file__).resolve().parents[3] / "build/etcd35/usr/bin/etcd"
 HTTP2_PREFACE = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n\0\0\0\4\0\0\0\0\0"
 TLS12, TLS13 = ssl.TLSVersion.TLSv1_2, ssl.TLSVersion.TLSv1_3
 

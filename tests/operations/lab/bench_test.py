@@ -18,7 +18,7 @@ from cases import Skip, options
 from cluster import (AP_IN_CP, CP_IN_AP, DEADLINE, HOST, MODES, assert_equal, case, cluster_case,
                      main, wait_until)
 
-ROOT = Path(__file__).resolve().parents[2]
+ROOT = Path(__file__).resolve().parents[3]
 SHORT = ["--duration=200ms", "--warmup=0s", "--clients=3", "--json"]
 PROTOCOLS = ["--protocol=grpc", "--protocol=resp"]
 

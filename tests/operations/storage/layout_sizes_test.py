@@ -14,7 +14,7 @@ from resp_wire import Connection, redis_server
 
 
 def constants(path, *names):
-    text = (Path(__file__).parents[2] / path).read_text().replace("'", "")
+    text = (Path(__file__).parents[3] / path).read_text().replace("'", "")
     return [int(re.search(rf"\b{name} = (\d+)[,;]", text)[1]) for name in names]
 
 

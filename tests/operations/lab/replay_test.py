@@ -9,7 +9,7 @@ from pathlib import Path
 from cluster import (AP_IN_AP, AP_IN_CP, CP_IN_AP, DEFAULT_AP, DEFAULT_CP, Refused, assert_equal,
                      case, cluster_case, main, options, wait_until)
 
-OLD_RECORDING = Path(__file__).parents[1] / "fixtures" / "incident-v1.jsonl"
+OLD_RECORDING = Path(__file__).parents[2] / "fixtures" / "incident-v1.jsonl"
 STATUSES = ["writes", "survived", "superseded", "merged", "lost", "expired", "unaccounted"]
 TOMORROW = int(time.time()) + 86_400
 

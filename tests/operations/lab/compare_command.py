@@ -8,7 +8,7 @@ from pathlib import Path
 
 from cases import options
 
-EXAMPLES = Path(__file__).resolve().parents[2] / "examples"
+EXAMPLES = Path(__file__).resolve().parents[3] / "examples"
 
 
 def is_running(pid):

@@ -12,7 +12,7 @@ from api_samples import GRPC
 
 @functools.cache
 def _message_types():
-    root = Path(__file__).resolve().parents[2]
+    root = Path(__file__).resolve().parents[3]
     schemas = [str(path.relative_to(root)) for path in root.glob("net/schema/*.proto")]
     descriptors = subprocess.check_output(
         ["protoc", "--descriptor_set_out=/dev/stdout", *schemas], cwd=root)
