@@ -78,8 +78,6 @@ class Redis:
 
     def read(self, key):
         """Returns the value and the deadline in the form of the model."""
-        if self._session and self._session.token:
-            self.call(("CAPSTAN", "AFTER", self._session.token))
         value, *deadline = self._transact(key, READS[key.kind])[0]
         if key.kind == "stream":
             value = [(entry, text) for entry, (_, text) in value]
@@ -170,6 +168,8 @@ class Pool:
             get(host, self._tls, "/readyz")
             self._open[host, protocol] = (Http(host, self._tls) if protocol is Http
                                           else Redis(host, self._tls, session=self._session))
+        if self._session and self._session.token:
+            self._open[host, protocol].call(("CAPSTAN", "AFTER", self._session.token))
         return self._open[host, protocol]
 
     def close(self):

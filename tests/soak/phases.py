@@ -6,6 +6,7 @@ import itertools
 import json
 import random
 import time
+from concurrent.futures import ThreadPoolExecutor
 
 import applications
 import keyspaces
@@ -114,8 +115,9 @@ class Soak:
     def _audit(self, remaining_prefixes):
         site = self._site
         site.wait_converged()
+        with ThreadPoolExecutor(len(self._clients)) as threads:
+            list(threads.map(Clients.audit, self._clients))
         for clients in self._clients:
-            clients.audit()
             if clients.keyspace.evicts:
                 self._problems += site.above_quota(clients.keyspace.prefix, keyspaces.CACHE_QUOTA)
         self._problems += site.alarms() + site.new_log_errors()

@@ -15,7 +15,7 @@ from deployment import ROOT_LOGIN
 from hosts import CONFIG, ROOT
 from old_release import RELEASES
 
-SLOW_LINK, BACKLOG_KEYS = "1mbit", 1000
+SLOW_LINK, BACKLOG_KEYS = "2mbit", 1000
 
 
 def upgrade(site, *_):
@@ -79,7 +79,7 @@ def cut_one_link(site, host, wait):
 
 
 def heal_over_slow_link(site, host, wait):
-    """The host catches up with a backlog that takes its link 8 s."""
+    """The host catches up with 1 MB more than it has missed. The loads fill half of its link."""
     source = site.hosts[site.hosts.index(host) - 1]
     keys = [f"soak/backlog/{number}" for number in range(BACKLOG_KEYS)]
 

@@ -56,7 +56,7 @@ def a_password_file_from_windows_sets_the_password_and_logs_in(cluster):
         node.api("user_grant", user=user, role="root")
         cluster.wait_converged()
         for command in (["put", "k", "v"], bench, [*bench, "--protocol=resp"],
-                        ["compare", "--levels=cp", "--fault=none", "--duration=1s"]):
+                        ["compare", "--levels=cp", "--scenario=none", "--duration=1s"]):
             cluster.run(*command, endpoints, f"--user={user}", input=line)
             wrong = cluster.run(*command, endpoints, f"--user={user}", input="x\r\n", check=False)
             assert wrong.returncode != 0 and "password" in wrong.stderr, (command, wrong)
