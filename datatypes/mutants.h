@@ -12,6 +12,7 @@ namespace capstan::data::mutants {
 
 CAPSTAN_DATA_MUTANT(pending_element_dropped);    // an unacknowledged element only expires
 CAPSTAN_DATA_MUTANT(pending_element_leaves_cp);  // it does not block a switch to AP mode
+CAPSTAN_DATA_MUTANT(empty_key_refused);          // a read of the empty key ends its script
 
 #undef CAPSTAN_DATA_MUTANT
 

@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "core/util/sliced_task.h"
+#include "datatypes/mutants.h"
 #include "engine/empty_keys.h"
 #include "engine/request_check.h"
 #include "engine/request_keys.h"
@@ -82,7 +83,8 @@ std::expected<TxnResult*, std::string> ScriptHost::call() {
   }
   std::optional<Refusal> invalid = check_script_command(body, budget.limits());
   std::optional<EmptyKeys> empty_keys;
-  if (invalid && invalid->reason == Reason::kKeyMissing && !writes && version_5()) {
+  if (invalid && invalid->reason == Reason::kKeyMissing && !writes && version_5() &&
+      !data::mutants::empty_key_refused) {
     empty_keys.emplace(command());
     empty_keys->make_valid();
     invalid = check_script_command(body, budget.limits());

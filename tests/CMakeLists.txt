@@ -25,13 +25,9 @@ capstan_library(capstan_command_forms capstan_net capstan_checkout)
 capstan_unit(capstan_command_forms all FILES laws/commands.cc)
 target_compile_options(capstan_command_forms PRIVATE -O1)
 
-# sim_planted replaces mutants.cc, so that file is a library of its own.
-capstan_library(capstan_no_mutants)
-capstan_unit(capstan_no_mutants all FILES sim/mutants.cc)
-capstan_library(capstan_simulator capstan_test_disk capstan_lab capstan_no_mutants
-  capstan_key_oracle capstan_command_forms)
-capstan_unit(capstan_simulator all FILES sim/*.cc EXCEPT sim/*_test.cc sim/main.cc sim/mutants.cc
-  LOCAL kLookAfter)
+capstan_library(capstan_simulator capstan_test_disk capstan_lab capstan_key_oracle
+  capstan_command_forms)
+capstan_unit(capstan_simulator all FILES sim/*.cc EXCEPT sim/*_test.cc sim/main.cc LOCAL kLookAfter)
 target_compile_options(capstan_simulator PRIVATE -O1 -fno-exceptions)
 
 capstan_library(capstan_ap_harness capstan_test_disk capstan_ap)
@@ -117,25 +113,23 @@ if(NOT CAPSTAN_SANITIZE)
   capstan_unit(capstan_planted_node pubsub FILES ../net/pubsub/*.cc)
   capstan_unit(capstan_planted_node channel FILES ../net/peer/channel.cc
     ../net/peer/congestion_window.cc)
-  capstan_unit(capstan_planted_node switches FILES sim/mutants.cc)
   target_compile_options(capstan_planted_node PRIVATE -O1)
-  capstan_test_program(sim_planted LINK capstan_planted capstan_planted_node capstan_simulator
-    FILES sim/main.cc)
   capstan_test_program(planted_tests
     LINK capstan_planted capstan_planted_node capstan_ap_harness capstan_key_model capstan_simulator
-      ${doctest}
+      capstan_test_fakes ${doctest}
     FILES planted/cluster_test.cc planted/slow_link_test.cc)
+  capstan_unit(planted_tests_code directed COLD FILES planted/directed_test.cc)
   capstan_unit(planted_tests_code engines COLD FILES planted/*.cc)
+  # planted/directed_test.cc runs cases of the other programs with a mutant.
+  foreach(name core cp ap node sim)
+    target_sources(planted_tests PRIVATE $<TARGET_OBJECTS:${name}_tests_code>)
+  endforeach()
   # The regular node/machine shares an object file with code that the simulator needs. The linker
   # keeps the first definition of each function.
-  foreach(name sim_planted planted_tests)
-    target_link_options(${name} PRIVATE LINKER:--allow-multiple-definition)
-    target_link_libraries(${name} PRIVATE ${CAPSTAN_ALLOCATOR})
-  endforeach()
-  set_target_properties(capstan_planted capstan_planted_node sim_planted planted_tests
+  target_link_options(planted_tests PRIVATE LINKER:--allow-multiple-definition)
+  target_link_libraries(planted_tests PRIVATE ${CAPSTAN_ALLOCATOR})
+  set_target_properties(capstan_planted capstan_planted_node planted_tests
     PROPERTIES EXCLUDE_FROM_ALL ON)
-  add_custom_target(mutants)
-  add_dependencies(mutants sim_planted planted_tests)
 endif()
 
 if(CAPSTAN_FUZZ)

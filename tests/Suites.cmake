@@ -109,7 +109,8 @@ set(durations
   app/redis=50 app/redis_sets=45 app/restore_process=20 app/tls_process=30 app/watch_process=20
   core/storage/lmdb_space=20 lab/commands/compare_process=60 lab/commands/maelstrom=25
   lab/run/virtual=15 lab/search/orders=30 laws/refusal=20 laws/renewal=5 laws/sequential=10
-  model/mode_switch=15 planted/ap=20 sim/sim=40 sim/slow_link=10 sim/timed=40)
+  model/mode_switch=15 planted/ap=20 planted/directed=20 sim/sim=40 sim/slow_link=10
+  sim/timed=40)
 # Files with long seeded loops. NAME runs a fifth of the iterations, and NAME_all runs all of them.
 set(sampled ap/engine/renewal ap/replica/expiry_model ap/replica/schedule lab/run/virtual
   lab/search/orders net/door/door_mutation sim/sim sim/timed)

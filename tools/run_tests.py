@@ -6,7 +6,7 @@ tiers:
   remaining    the other process suites
   functional   quick and remaining; large loops and matrices are sampled
   long         long simulations, and the sampled suites in full
-  bugs         mutants, which the simulator must detect
+  bugs         mutants, which directed scenarios must detect
   fresh        an hour of simulations from a new seed in each mode, or CAPSTAN_FRESH_MINUTES
   address-unit unit tests and a short simulation under ASan and UBSan
   address      address-unit, and integration tests against instrumented nodes
@@ -71,7 +71,7 @@ TIERS = {
     "remaining": [optimised("all")],
     "functional": [optimised("all")],
     "long": [optimised("all")],
-    "bugs": [optimised("mutants")],
+    "bugs": [optimised("planted_tests")],
     "fresh": [optimised("sim")],
     "deploy": [optimised("capstan")],
     "apps": [optimised("capstan")],

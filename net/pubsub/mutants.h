@@ -1,4 +1,4 @@
-// Mutants of pub/sub. Each switch disables one rule, and tests/sim/pubsub_world.h must detect its
+// Mutants of pub/sub. Each switch disables one rule, and tests/sim/pubsub_test.cc must detect its
 // absence. The switches are variables only under CAPSTAN_MUTANTS.
 #pragma once
 

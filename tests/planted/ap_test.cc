@@ -30,14 +30,6 @@ class Planted {
   bool& bug_;
 };
 
-// The first seed that notices, 0 if none of `count` does.
-std::uint64_t first_broken(ScheduleOptions options, std::uint64_t count) {
-  for (options.seed = 1; options.seed <= count; ++options.seed) {
-    if (!Schedule(options).run().empty()) return options.seed;
-  }
-  return 0;
-}
-
 }  // namespace
 
 TEST_CASE("mutants: a hidden increment is in the conflict log") {
@@ -55,34 +47,6 @@ TEST_CASE("mutants: the holder discards a stale write if the server does not pul
 }
 
 TEST_CASE("mutants: every broken rule of the replica is caught") {
-  struct Row {
-    const char* name;
-    bool* bug;
-    std::uint64_t schedules;
-  };
-  const Row rows[] = {
-      {"reuse_actor", &mutants::reuse_actor, 50},
-      {"no_removal_index", &mutants::no_removal_index, 50},
-      {"early_cover", &mutants::early_cover, 50},
-      {"forget_ahead", &mutants::forget_ahead, 400},
-      {"fifo_only", &mutants::fifo_only, 400},
-      {"gc_unsafe", &mutants::gc_unsafe, 50},
-      {"gc_slot_early", &mutants::gc_slot_early, 400},
-      {"siblings_return", &mutants::siblings_return, 50},
-  };
-  for (const Row& row : rows) {
-    INFO(std::string(row.name));
-    const Planted planted(*row.bug);
-    const std::uint64_t seed = first_broken({.nodes = 3}, row.schedules);
-    CHECK(seed > 0);
-    MESSAGE(std::string(row.name), " caught by seed ", seed);
-  }
-  {
-    const Planted planted(mutants::late_relay);
-    const std::uint64_t seed = first_broken({.nodes = 4, .wipes = true, .push_all_max = 2}, 5000);
-    CHECK(seed > 0);
-    MESSAGE("late_relay caught by seed ", seed);
-  }
   const std::pair<bool*, std::string (*)()> directed[] = {
       {&mutants::gc_ack_only, late_write_meets_tombstone},
       {&mutants::no_horizon, old_copy_returns},

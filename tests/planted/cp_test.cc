@@ -8,7 +8,7 @@
 
 #include "cp/raft/mutants.h"
 #include "tests/cp/engine/backoff_scenarios.h"
-#include "tests/cp/engine/cp_cluster.cc"  // NOLINT(bugprone-suspicious-include): it is no library
+#include "tests/cp/engine/cp_cluster.h"
 #include "tests/cp/engine/distant_member.h"
 #include "tests/cp/engine/expired_reads.h"
 #include "tests/cp/engine/first_contact.h"

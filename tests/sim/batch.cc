@@ -13,7 +13,6 @@
 #include "core/util/trace.h"
 #include "tests/sim/cluster.h"
 #include "tests/sim/data_trace.h"
-#include "tests/sim/mutants.h"
 
 namespace capstan::sim {
 
@@ -24,10 +23,8 @@ namespace {
 char replay_line[1024];
 
 std::string replay_of(const BatchOptions& options, std::uint64_t seed) {
-  std::string line = std::string(options.mutant.empty() ? "sim" : "sim_planted") +
-                     " --mode=" + std::string(to_text(options.mode)) +
-                     " --seed=" + std::to_string(seed) +
-                     (options.mutant.empty() ? "" : " --mutant=" + options.mutant);
+  std::string line =
+      "sim --mode=" + std::string(to_text(options.mode)) + " --seed=" + std::to_string(seed);
   for (const auto& [name, value] : options.overrides) {
     line += (value ? " --with=" : " --without=") + name;
   }
@@ -77,7 +74,7 @@ Share run_share(const BatchOptions& options, std::uint64_t first) {
     if (verdict.red) {
       ++share.red;
       print_red(options, verdict);
-      if (!options.mutant.empty() || share.red >= 5) break;
+      if (share.red >= 5) break;
     }
     if (options.count == 1) {
       std::printf("seed %llu  hash %016llx  events %llu  simulated %.3f s\n  options %s\n",
@@ -256,10 +253,6 @@ Verdict run_seed(Mode mode, std::uint64_t seed, Counters& counters, bool print_n
 int run_batch(const BatchOptions& options) {
   set_trace_level(options.trace ? Level::kDebug : Level::kOff);
   if (options.keys) DataTrace::select(*options.keys);
-  if (!options.mutant.empty() && !plant(options.mode, options.mutant)) {
-    std::fprintf(stderr, "sim: no planted bug called %s in this build\n", options.mutant.c_str());
-    return 2;
-  }
   std::signal(SIGABRT, on_abort);
   std::signal(SIGSEGV, on_abort);
   const Share total = options.jobs == 1 ? run_share(options, 0) : run_in_processes(options);
@@ -273,7 +266,7 @@ int run_batch(const BatchOptions& options) {
     std::printf("%14llu  %s\n", static_cast<unsigned long long>(count), name.c_str());
   }
   bool blind = false;
-  if (options.count >= 1'000 && options.mutant.empty() && options.overrides.empty()) {
+  if (options.count >= 1'000 && options.overrides.empty()) {
     for (const std::string& kind : not_seen(options.mode, total.counters)) {
       std::printf("RED  never seen: %s\n", kind.c_str());
       blind = true;

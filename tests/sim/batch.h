@@ -18,7 +18,6 @@ struct BatchOptions {
   bool trace = false;  // print every note
   std::optional<std::string> keys;  // print the changes of the AP keys that contain this
   bool twice = false;  // run each seed twice and compare the hashes
-  std::string mutant;  // its number or name
   Overrides overrides;
 };
 

@@ -5,7 +5,6 @@
 //   sim --mode=cp --seed=17 --trace    prints every note of the run
 //   sim --mode=ap --seed=17 --keys=k1  prints each change of the keys whose names contain k1
 //   sim --mode=ap --with=wipe,members --without=clock    overrides drawn options
-//   sim_planted --mode=cp --mutant=8 --count=2000    planted bug number 8
 //
 // Exit 0: every schedule green and every kind of fault seen; 1: a red schedule, or a fault that
 // never struck; 2: bad arguments.
@@ -31,7 +30,7 @@ bool take(std::string_view arg, std::string_view name, std::string& value) {
 int usage(const char* why) {
   std::fprintf(stderr,
                "sim: %s\nusage: sim --mode=cp|ap [--seed=N] [--count=M] [--jobs=J] [--trace] "
-               "[--keys=TEXT] [--mutant=NAME] [--twice] [--with=OPTION,...] "
+               "[--keys=TEXT] [--twice] [--with=OPTION,...] "
                "[--without=OPTION,...]\n",
                why);
   return 2;
@@ -55,8 +54,6 @@ int main(int argc, char** argv) {
       options.jobs = std::atoi(value.c_str());
     } else if (take(arg, "--keys", value)) {
       options.keys = value;
-    } else if (take(arg, "--mutant", value)) {
-      options.mutant = value;
     } else if (take(arg, "--with", value) || take(arg, "--without", value)) {
       std::istringstream names(value);
       for (std::string name; std::getline(names, name, ',');) {

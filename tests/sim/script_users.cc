@@ -25,6 +25,7 @@ constexpr ByteView kTakeTicket = R"(
   return ticket)";
 constexpr ByteView kTicketBalance =
     "return (redis.call('hget', KEYS[1], 'next') or -1) + 1 - redis.call('hlen', KEYS[1])";
+constexpr ByteView kEmptyKey = "assert(redis.pcall('get', '') == false) return 0";
 constexpr ByteView kTicketOwners =
     "return ' ' .. table.concat(redis.call('hkeys', KEYS[1]), ' ') .. ' '";
 
@@ -79,6 +80,9 @@ void ScriptUsers::step() {
   } else {
     node.submit(request(kTicketBalance, "", true),
                 [this](const Reply& reply) { check_balance(reply); });
+    if (calls_.size() % 8 == 0 && node.machine()->versions().active >= ClusterVersion::k5) {
+      node.submit(request(kEmptyKey, "", true), [this](const Reply& reply) { result_of(reply); });
+    }
   }
 }
 

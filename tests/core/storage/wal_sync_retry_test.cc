@@ -10,7 +10,29 @@
 namespace capstan {
 namespace {
 
-// FaultFs drops the pending writes of a failed sync, so a plain retry fails this test.
+// FaultFs drops the pending writes of a failed sync, so a plain retry fails these tests.
+TEST_CASE("wal: the retry of a sync writes its record again") {
+  const WalOptions options{.cluster = {1}, .node = {2}, .segment_bytes = 32768};
+  test::FaultFs fs;
+  const auto directory = fs.directory("wal");
+  const Result<Wal::Recovery> log = Wal::open(*directory, options);
+  REQUIRE(log.has_value());
+  log->wal->enable_sync_retries();
+  const Record record{RecordType::kEntry, "record", nullptr};
+  REQUIRE(log->wal->append(std::span(&record, 1)));
+  fs.set_hook([](const test::FaultFs::Call& call) -> std::optional<Error> {
+    if (call.op != test::FaultFs::Op::kSync) return std::nullopt;
+    return Error{ErrorCode::kNoSpace, "No space left on device"};
+  });
+  REQUIRE_FALSE(log->wal->sync());
+  fs.set_hook(nullptr);
+  REQUIRE(log->wal->sync());
+  Rng rng(1);
+  fs.crash(rng);
+  const auto after_crash = fs.directory("wal");
+  CHECK(Wal::open(*after_crash, options).value().records.size() == 1);
+}
+
 TEST_CASE("wal: synced records survive writes and syncs that fail for lack of space") {
   using Op = test::FaultFs::Op;
   for (std::uint64_t seed = 1; seed <= 400; ++seed) {

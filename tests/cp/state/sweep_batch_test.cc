@@ -37,6 +37,23 @@ TEST_CASE("sweep: random overwrites dirty each page of the history about once") 
   CHECK(dirtied <= kPuts / kRowsPerPage + slices);
 }
 
+TEST_CASE("sweep: a restart after its first row leaves no overwritten row") {
+  test::Store store;
+  for (const char* value : {"1", "2", "3", "4"}) store.put("k", value);
+  begin_full_sweep(store);
+  store.sweep({.changes = 100, .rows = 1});
+  Table table{store.base};
+  Mvcc restarted{table};
+  restarted.load_sweep();
+  store.mvcc.swept(restarted.sweep_state());
+  while (store.mvcc.sweep_state().under_way()) store.sweep({.changes = 100, .rows = 1});
+  std::set<std::uint64_t> kept;
+  store.mvcc.changes({1}, store.mvcc.revision(), [&](Place place, const ChangeView&) {
+    return kept.insert(place.revision).second;
+  });
+  CHECK(kept == std::set{store.mvcc.revision().value});
+}
+
 TEST_CASE("sweep: restarts and writes within a batch leave exactly the rows of a model") {
   for (std::uint64_t seed = 1; seed <= 50; ++seed) {
     CAPTURE(seed);
