@@ -58,7 +58,9 @@ AuthRequest with_password(Cli& cli, Action action, const std::string& word) {
 int set_password(Cli& cli, Action action, const std::string& word, const std::string& done) {
   AuthRequest request = with_password(cli, action, word);
   if (request.secret.empty() && !cli.flags().on("no-password")) {
-    return cli.usage("a password is required; use --no-password for a certificate-only user.");
+    return cli.usage(
+        "a password is required; give NAME:PASSWORD or a line of standard input, or use "
+        "--no-password for a certificate-only user.");
   }
   const std::string name = request.user;
   return carry_out(cli, std::move(request), done + name);
@@ -200,6 +202,7 @@ extern const Subcommand kUserCommand = {
     .help = R"(capstan user list|add|delete|password|show|grant|revoke [flags]    manage users
 
     capstan user add alice                prompts; or give alice:PASSWORD
+    capstan user add alice <password.txt  reads the first line
     capstan user grant alice readers
     capstan user password alice           also invalidates the user's tokens
 )"};

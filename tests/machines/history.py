@@ -14,6 +14,9 @@ from model import FAR_DEADLINE_MS
 
 # A value of this type spans several blocks, and fills the WAL segments quickly.
 LARGE = DataType("SET KEY " + "#," * 10_000, "GET KEY", str, lambda x: f"{x[-1]}," * 10_000)
+STREAM = DataType("XADD KEY #-0 f v", "XRANGE KEY - +", lambda x: [entry for entry, _ in x],
+                  lambda rounds: [f"{number}-0" for number in rounds])
+SCRIPT = "return redis.call(ARGV[1], KEYS[1], unpack(ARGV, 2))"
 BATCH = 8  # pipelined writes, each to another key
 BATCHES_PER_GENERATION = 40  # later batches use new keys, so that no overwrite hides an old loss
 
@@ -35,11 +38,14 @@ class History:
         self._writer = None
 
     @contextlib.contextmanager
-    def writing(self, node):
-        """Writes to every placement until the block ends. No write may fail."""
+    def writing(self, node, with_scripts=False):
+        """Writes to every placement until the block ends. No write may fail.
+
+        `with_scripts` sends a quarter of the writes as scripts, and adds streams in CP mode.
+        """
         stop = threading.Event()
         with ThreadPoolExecutor(1) as pool:
-            self._writer = pool.submit(self._write_until, stop, node)
+            self._writer = pool.submit(self._write_until, stop, node, with_scripts)
             try:
                 yield
             finally:
@@ -70,9 +76,12 @@ class History:
                 found.append(f"{key} holds {actual!r:.100}, expected one of {allowed!r:.200}")
         return found
 
-    def _write_until(self, stop, node):
+    def _write_until(self, stop, node, with_scripts):
         kinds = DATA_TYPES | {"large1": LARGE, "large2": LARGE}
         slots = list(itertools.product(node.cluster.placements, kinds))
+        if with_scripts:
+            kinds["stream"] = STREAM
+            slots += [(each, "stream") for each in node.cluster.placements if each.mode == "cp"]
         connection, unknown = node.connect(), 0
         while not stop.is_set():
             generation = self._batches // BATCHES_PER_GENERATION + unknown
@@ -80,6 +89,9 @@ class History:
                     for placement, name in self._random.sample(slots, BATCH)}
             self._types |= keys
             commands, states = zip(*(self._next_write(key) for key in keys))
+            if with_scripts:
+                commands = [["EVAL", SCRIPT, 1, key, name, *rest] if self._random.random() < 0.25
+                            else [name, key, *rest] for name, key, *rest in commands]
             sent = self._position()
             connection.send_packed_command(connection.pack_commands(commands))
             for key, state in zip(keys, states):

@@ -11,8 +11,8 @@ from collections import Counter
 from random import Random
 
 from host import SLOW_DEADLINE, run, scratch_directory
-from cluster import (CP_IN_AP, DEFAULT_AP, DEFAULT_CP, Cluster, assert_equal, case,
-                     eventually_equal, main, options, placements_of, wait_until)
+from cluster import (AP_IN_AP, CP_IN_AP, DEFAULT_AP, DEFAULT_CP, MODES, Cluster, assert_equal,
+                     case, eventually_equal, main, options, placements_of, wait_until)
 from fixture_cluster import unpack, wait_for_newest_version
 from guest import ExternalCluster, boot
 from history import History
@@ -138,6 +138,41 @@ def writes_and_checkpoints(placement):
                 image.dropped & image.blocks_of(wal))
             counts["torn checkpoint"] += in_checkpoint(point) and bool(
                 image.dropped & image.blocks_of(["n1/base.lmdb"]))
+        experiment.report(counts)
+        assert all(counts.values()), f"a kind of crash did not occur: {counts}"
+
+
+@case(MODES)
+def keyspaces_scripts_and_switches(mode):
+    placements, flags = placements_of(mode), [*GUEST_FLAGS, "--conditions=local"]
+    with (ExternalCluster.of(*placements, size=1, flags=flags) as old,
+          scratch_directory() as directory):
+        experiment, (node,), switches = Experiment(old, directory), old.nodes, []
+        with experiment.recording():
+            node.wait_ready()
+            wait_for_newest_version(old)
+            old.create_keyspaces()
+            ready = experiment.disk.position()
+            with experiment.history.writing(node, with_scripts=True):
+                for target in ("cp", "ap") * 2:
+                    experiment.wait_for_batches(40)
+                    start = experiment.disk.position()
+                    node.cli("switch-mode", AP_IN_AP.prefix, f"--mode={target}")
+                    switches.append(range(start, experiment.disk.position()))
+                experiment.wait_for_batches(40)
+
+        def in_switch(point):
+            return any(point.position in positions for positions in switches)
+
+        counts = Counter()
+        for point, image in experiment.crash_images(
+                experiment.sample(IMAGES, lambda x: x.position >= ready)
+                | experiment.sample(2 * IMAGES, in_switch)):
+            with experiment.cluster_from(image) as cluster:
+                cluster.start()
+                experiment.verify(cluster, point)
+            counts["all"] += 1
+            counts["torn in a switch"] += in_switch(point) and bool(image.dropped)
         experiment.report(counts)
         assert all(counts.values()), f"a kind of crash did not occur: {counts}"
 

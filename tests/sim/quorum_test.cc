@@ -65,7 +65,9 @@ TEST_CASE("sessions: a node that lacks the write of a token refuses the read") {
     QuietCluster world(mode);
     const int writer = mode == Mode::kCp ? world.leader() : 0, reader = (writer + 1) % 3;
     world.set_links(reader, &Network::block);
-    const Reply written = ask_at(world, writer, "session", kLevelPut);
+    Request write = request_at("session", kLevelPut);
+    write.wants_token = true;
+    const Reply written = reply_to(world, writer, write);
     REQUIRE(written.session);
     Request read = request_at("session", kLevelGet);
     read.after = *written.session;

@@ -1,13 +1,13 @@
-// One short history for each invariant of ap/replica/replica.h that no longer test isolates.
+// One short history for each invariant of ap/replica/replica.h that no other test isolates.
 #include <doctest/doctest.h>
 
 #include <algorithm>
 #include <cstddef>
 #include <optional>
 #include <string>
-#include <utility>
 #include <variant>
 
+#include "ap/wire/packed.h"
 #include "tests/ap/replica/directed.h"
 
 namespace capstan::ap::test {
@@ -83,16 +83,19 @@ TEST_CASE("replica invariants: a sync does not bring back a replaced sibling") {
   CHECK(s.check_end() == "");
 }
 
-TEST_CASE("replica invariants: a relayed write of an unknown actor is not applied") {
+TEST_CASE("replica invariants: a relayed write of a replaced disk is not applied") {
   Schedule s({.nodes = 3, .wipes = true});
   s.replica(0).write("a", "late");
   Ready ready = s.replica(0).take_ready();
   const auto push = std::ranges::find_if(
       ready.send_now, [](const auto& each) { return std::holds_alternative<Delta>(each.second); });
   REQUIRE(push != ready.send_now.end());
+  const Body late = unpack(kind_of(push->second), shared_bytes(pack(push->second))).value();
   s.wipe(0);
-  s.heal();
-  s.replica(2).receive_relayed(Schedule::id(1), std::get<Delta>(std::move(push->second)));
+  deliver_beat(s, 0, 2);
+  s.replica(1).receive_relayed(Schedule::id(2), std::get<Delta>(late));
+  s.replica(2).receive_relayed(Schedule::id(1), std::get<Delta>(late));
+  CHECK(s.value(1, "a") == "late");  // it has not heard of the new disk
   CHECK_FALSE(s.value(2, "a"));
 }
 

@@ -427,6 +427,11 @@ class Cluster:
         for node in self.nodes:
             node.wait_ready()
         self.wait_connected()
+        self.create_keyspaces()
+        if self._auth:
+            self.enable_auth()
+
+    def create_keyspaces(self):
         for placement in self.placements:
             if placement.is_keyspace:
                 self.nodes[0].cli("keyspace", "create", placement.prefix,
@@ -435,8 +440,6 @@ class Cluster:
         for placement in self.placements:
             if placement.is_keyspace:
                 self.wait_connected(placement)
-        if self._auth:
-            self.enable_auth()
 
     def start(self, *nodes, wait=True):
         """Starts the given nodes, or all stopped members, and waits until the cluster serves."""
