@@ -2,6 +2,8 @@
 
 #include <algorithm>
 
+#include "cp/raft/mutants.h"
+
 namespace capstan::cp {
 
 bool RedisRetention::frees() const {
@@ -24,8 +26,8 @@ std::optional<CompactRequest> RedisRetention::tick(std::uint64_t quota_bytes) {
     releases_.push_back({now, history.released(), history.released_bytes()});
   }
   if (!swept_bytes_) swept_bytes_ = history.released_bytes();
-  for (; !releases_.empty() && releases_.front().revision <= mvcc.redis_sweep_state().swept;
-       releases_.pop_front()) {
+  const Revision swept = std::max(mvcc.redis_sweep_state().swept, mvcc.sweep_state().swept);
+  for (; !releases_.empty() && releases_.front().revision <= swept; releases_.pop_front()) {
     swept_bytes_ = releases_.front().total_bytes;
   }
   const std::uint64_t unreleased = history.total_bytes() - history.released_bytes();
@@ -40,9 +42,15 @@ std::optional<CompactRequest> RedisRetention::tick(std::uint64_t quota_bytes) {
   const Sample& due = samples_.front();
   const std::uint64_t bytes_min = std::min(ctx_.config.redis_history_bytes_min,
                                            quota_bytes > 0 ? quota_bytes / 32 : UINT64_MAX);
-  if (!frees() || !ctx_.raft.established() || ctx_.stopping || now - due.at < retention ||
-      now - released_at_ < std::min(retention, 60 * kSecond) ||
+  if (!frees() || now - due.at < retention ||
       due.total_bytes <= history.released_bytes() + bytes_min) {
+    nothing_due_at_ = now;
+    return std::nullopt;
+  }
+  const bool stands_in = quota_bytes > 0 && now - nothing_due_at_ >= 2 * retention &&
+                         !Mutants::on(Mutant::kOnlyLeaderReleases);
+  if (!(ctx_.raft.established() || stands_in) || ctx_.stopping ||
+      now - released_at_ < std::min(retention, 60 * kSecond)) {
     return std::nullopt;
   }
   released_at_ = now;

@@ -1,8 +1,11 @@
-// Decides when the leader releases the history of Redis writes (cp/state/redis_history.h), and
+// Decides when to release the history of Redis writes (cp/state/redis_history.h), and
 // estimates how much of that history a member still stores.
 //
 // Every member samples its revisions, so a new leader continues at once. After a restart, the
 // history is kept longer and never shorter. The retention falls to one second while space is short.
+//
+// The leader releases the history. It can have a larger quota than another member, and then waits
+// for more bytes. A member with a quota therefore submits a release that is overdue by its own.
 #pragma once
 
 #include <cstdint>
@@ -35,7 +38,7 @@ class RedisRetention {
   std::deque<Sample> samples_;   // the first is the latest one that the retention has passed
   std::deque<Sample> releases_;  // that have not been swept
   std::optional<std::uint64_t> swept_bytes_;
-  Micros released_at_ = 0;
+  Micros released_at_ = 0, nothing_due_at_ = 0;
 };
 
 }  // namespace capstan::cp

@@ -128,6 +128,7 @@ enum class Mutant {
   kOlderHistoryLeaks = 166,          // it frees only the last of the changes that precede it
   kUsageCountedTwice = 167,          // a write ahead of the walk adds to the size of its keyspace
   kFullStoreGrows = 168,             // a full store runs a script that adds data
+  kOnlyLeaderReleases = 169,         // Redis history that fills a follower's quota is never freed
 };
 
 struct Mutants {

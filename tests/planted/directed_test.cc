@@ -1,6 +1,6 @@
 // Each row names a mutant and a directed case of the other test programs. The case must pass
-// without the mutant, and fail with it. It runs in a child process, because a mutant can also fail
-// an assertion of the server.
+// without the mutant, and fail with it. It runs in a child process, because a mutant can also crash
+// the code under test.
 #include <doctest/doctest.h>
 #include <fcntl.h>
 #include <sys/resource.h>
@@ -25,7 +25,7 @@
 namespace capstan {
 namespace {
 
-enum class CaseResult : char { kPassed = 'p', kFailed = 'f', kKilled = 'k' };
+enum class CaseResult : char { kPassed = 'p', kFailed = 'f', kTimedOut = 't' };
 
 CaseResult run_case(std::string pattern, const std::function<void()>& enable_mutant) {
   constexpr rlim_t kCpuSecondsMax = 120;
@@ -46,7 +46,7 @@ CaseResult run_case(std::string pattern, const std::function<void()>& enable_mut
   }
   int status = 0;
   REQUIRE(waitpid(child, &status, 0) == child);
-  if (WIFSIGNALED(status) && WTERMSIG(status) != SIGABRT) return CaseResult::kKilled;
+  if (WIFSIGNALED(status) && WTERMSIG(status) == SIGKILL) return CaseResult::kTimedOut;
   return status == 0 ? CaseResult::kPassed : CaseResult::kFailed;
 }
 
@@ -96,7 +96,7 @@ TEST_CASE("directed mutants: the rules of the CP engine") {
   caught(kCheckpointAheadOfLog, "engine: a checkpoint does not run ahead*");
   caught(kLogDroppedEarly, "cp safety: a crash during a checkpoint*");
   caught(kUncommittedConfigSaved, "cp safety: a checkpoint omits an uncommitted*");
-  caught(kInstallWhileApplying, "engine: a member too far behind gets the state*");
+  caught(kInstallWhileApplying, "engine: a member that gets the state itself*");
   caught(kExpiryUnstamped, "engine: the disk is slow, and the sign of life*");
   caught(kExpiryByApplyClock, "cp safety: a member that replays the log*");
   caught(kLeaderClockTrusted, "cp expiry: a wrong clock on the leader*");
@@ -105,6 +105,7 @@ TEST_CASE("directed mutants: the rules of the CP engine") {
   caught(kSweepDescends, "sweep: a restart after its first row*");
   caught(kLongRangeReadsNow, "key counts: a walk omits the keys that had expired*");
   caught(kQuotaAtLeaderOnly, "cp safety: the quota of a follower*");
+  caught(kOnlyLeaderReleases, "cp safety: Redis history does not enlarge a quota");
   caught(kSettledStillApplied, "engine: a write that is still waiting when it is settled*");
   caught(kAccessCheckedWhenTaken, "engine: a write of one who was allowed*");
   caught(kKeyspaceCheckedWhenTaken, "keyspaces: what has left the log is refused*");
@@ -156,7 +157,7 @@ TEST_CASE("directed mutants: the rules of the AP engine") {
   caught(rule::stop_keeps_writes, "ap: a stopping member hands over its writes*");
   caught(rule::batch_answered_early, "batches: an AP write is acknowledged*");
   caught(rule::batch_during_sync, "batches: a read during a merge*");
-  caught(rule::orphan_ttl_dropped, "keyspaces: a change to another member's orphan*");
+  caught(rule::orphan_ttl_dropped, "keyspaces: an orphaned TTL that cannot be merged*");
   caught(rule::quorum_write_unconfirmed, "quorums: a write is confirmed only*");
   caught(rule::all_writes_majority, "quorums: a write is confirmed only*");
   caught(rule::quorum_read_unmerged, "quorums: a read does not use the votes*");

@@ -80,18 +80,34 @@ TEST_CASE_FIXTURE(Elected, "cp safety: a member that replays the log expires the
   CHECK(std::get<RangeResult>(left.body).count == 0);
 }
 
-TEST_CASE("cp safety: the quota of a follower stops the writes") {
-  CpCluster cluster({.checkpoint_table_bytes = 4096, .quota_bytes = 40'000});  // of member 1
-  if (const int leader = cluster.elect(); leader != 2) {
-    cluster.ask(leader, MoveLeaderRequest{CpCluster::id(2)});
+// Only member 1 has a quota, and member 2 leads.
+struct FollowerWithQuota {
+  static constexpr int kQuotaKilobytes = 40;
+
+  FollowerWithQuota() {
+    if (const int leader = cluster.elect(); leader != 2) {
+      cluster.ask(leader, MoveLeaderRequest{CpCluster::id(2)});
+    }
+    REQUIRE(cluster.run_until([&] { return cluster.leader() == 2; }));
   }
-  REQUIRE(cluster.run_until([&] { return cluster.leader() == 2; }));
-  Reply last;
-  for (int i = 0; i < 400 && last.reason == Reason::kNone; ++i) {
-    last = cluster.put_now(2, "k", std::string(1000, 'x'));
-    cluster.run();
+  void put_kilobytes(int count) { cluster.put_keys(2, count, std::string(1000, 'x')); }
+
+  CpCluster cluster{{.checkpoint_table_bytes = 4096, .quota_bytes = kQuotaKilobytes * 1000UL}};
+};
+
+TEST_CASE_FIXTURE(FollowerWithQuota, "cp safety: the quota of a follower stops the writes") {
+  put_kilobytes(kQuotaKilobytes + 1);
+  cluster.run(300);
+  CHECK(cluster.put_now(2, "k", "v").reason == Reason::kNoSpace);
+}
+
+TEST_CASE_FIXTURE(FollowerWithQuota, "cp safety: Redis history does not enlarge a quota") {
+  const DataRequest set{{"set", "redis", std::string(1000, 'x')}};
+  for (int i = 0; i < 3 * kQuotaKilobytes; ++i) {
+    REQUIRE(cluster.ask(2, TxnRequest{{}, {{set}}, {}, true}).outcome == Outcome::kOk);
   }
-  CHECK(last.reason == Reason::kNoSpace);
+  cluster.run(1000);
+  CHECK(cluster.base(1).bytes_live() < kQuotaKilobytes * 1000UL);
 }
 
 }  // namespace
