@@ -58,8 +58,8 @@ struct BenchPlan {
   BenchProtocol protocol = BenchProtocol::kGrpc;
   std::string user = {};  // no login if it is empty
   Password password = {};
-  bool serializable = false;             // gRPC reads use the node's local state
-  Consistency consistency = {};          // sent with every request
+  bool serializable = false;     // gRPC reads use the node's local state
+  Consistency consistency = {};  // sent with every request
 
   std::optional<Workload> workload = {};  // replaces the next five fields
   BenchOperation operation = BenchOperation::kPut;

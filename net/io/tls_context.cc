@@ -107,9 +107,11 @@ bool is_valid(const X509* certificate) {
 // Whether a valid CA of `authority` or of the system has issued the certificate.
 bool has_trusted_issuer(X509* certificate, const TlsFile& authority) {
   if (!authority.path.empty()) {
-    for (const CertificatePtr& each : certificates(authority).value_or(std::vector<CertificatePtr>())) {
-      if (X509_check_issued(each.get(), certificate) == X509_V_OK && is_valid(each.get())) return true;
-    }
+    const auto issues = [&](const CertificatePtr& each) {
+      return X509_check_issued(each.get(), certificate) == X509_V_OK && is_valid(each.get());
+    };
+    const Result<std::vector<CertificatePtr>> trusted = certificates(authority);
+    if (trusted && std::ranges::any_of(*trusted, issues)) return true;
   }
   const std::unique_ptr<X509_STORE, Releases<X509_STORE_free>> store(X509_STORE_new());
   const std::unique_ptr<X509_STORE_CTX, Releases<X509_STORE_CTX_free>> search(X509_STORE_CTX_new());
@@ -284,8 +286,9 @@ std::vector<CertificateExpiry> expiries_of(const TlsOptions& options) {
     std::vector<X509*> needed;
     if (file != &options.authority) needed = verification_path(*list, options.authority);
     const auto first = std::ranges::min_element(*list, {}, [&](const CertificatePtr& each) {
-      const bool is_obsolete = has_expired(each.get()) && std::ranges::count(needed, each.get()) == 0;
-      return std::pair(is_obsolete, wall_time_of(X509_get0_notAfter(each.get())));
+      const bool is_spare = std::ranges::count(needed, each.get()) == 0;
+      return std::pair(is_spare && has_expired(each.get()),
+                       wall_time_of(X509_get0_notAfter(each.get())));
     });
     const ASN1_TIME* end = X509_get0_notAfter(first->get());
     all.push_back({file->flag, wall_time_of(end), text_of(end)});

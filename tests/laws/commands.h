@@ -1,8 +1,8 @@
 // The commands and the states of a key from which the tests of this directory build their cases.
 //
-// A Redis command gets its forms from tests/operations/support/api_samples.py. A data command that Redis
-// clients cannot name gets its arguments from its row in the command table. All forms of a case use
-// the same key, whatever its type.
+// A Redis command gets its forms from tests/operations/support/api_samples.py. A data command that
+// Redis clients cannot name gets its arguments from its row in the command table. All forms of a
+// case use the same key, whatever its type.
 #pragma once
 
 #include <cstddef>

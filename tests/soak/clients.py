@@ -51,7 +51,8 @@ class Clients:
         self._keys = [[Key(f"{keyspace.prefix}{client}/{kind}/{number}", kind)
                        for number, kind in enumerate(keyspace.kinds * KEYS_PER_KIND)]
                       for client in range(len(site.hosts))]
-        self._shared = [SharedCounter(f"{keyspace.prefix}shared/{kind}", kind, keyspace.mode == "cp")
+        is_cp = keyspace.mode == "cp"
+        self._shared = [SharedCounter(f"{keyspace.prefix}shared/{kind}", kind, is_cp)
                         for kind in ("counter", "object") if kind in keyspace.kinds]
         self._sessions = []
         self._lock = threading.Lock()
@@ -111,8 +112,8 @@ class Clients:
         with contextlib.closing(Pool(self._site.tls)) as pool:
             for number in range(count):
                 key = Key(f"{self.keyspace.prefix}shared/session/{number}", "session")
-                connection, start = pool.connection(self._rng.choice(self._site.hosts), key), now_ms()
-                outcome, replies = connection.write(key, commands)
+                host, start = self._rng.choice(self._site.hosts), now_ms()
+                outcome, replies = pool.connection(host, key).write(key, commands)
                 assert outcome in ACKNOWLEDGED, f"{key.name}: {replies}"
                 self._sessions.append(SharedSession(key.name, ttl, start, now_ms()))
 

@@ -169,7 +169,7 @@ class SharedSession:
             self._writes.append((command, outcome, reply, start, end))
 
     def _times(self, command, certain):
-        """The start and end of each such write that had an effect, or else that may have had one."""
+        """The times of the writes that had an effect. Unless `certain`, unknown ones count too."""
         return [(start, end if outcome != UNKNOWN else math.inf)
                 for name, outcome, reply, start, end in self._writes if name == command
                 and (not certain if outcome == UNKNOWN else reply == 1 or name == "DEL")]

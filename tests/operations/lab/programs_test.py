@@ -39,7 +39,7 @@ def python(script, *flags, code=0):
 
 
 def assert_answer(run, column, **results):
-    assert run.json["decision"]["column"] == column, run.text
+    assert run.json and run.json["decision"]["column"] == column, run.text
     assert {name: run.json[name]["result"] for name in results} == results, run.text
 
 
