@@ -604,8 +604,12 @@ void Lifecycle::follow_standing(const NodeFacts& facts) {
   }
   // A node that joins an AP cluster lists only itself at first.
   if (standing_ != NodeStanding::kJoining) rejections_.expire(listed, has_link(), now_);
-  // Leaders do not send to removed members, so a node that has a leader was not removed.
-  reported_removed_ = !is_ap && !facts.available && (reported_removed_ || rejections_.removed());
+  // Leaders do not send to removed members, so a node that has a leader was not removed. A node
+  // that its peers reject only remembers its leader.
+  const bool is_shut_out = !has_link() && !mutants::removal_looks_rejected &&
+                           rejections_.rejection(formed_, members_.present.size());
+  reported_removed_ =
+      !is_ap && (!facts.available || is_shut_out) && (reported_removed_ || rejections_.removed());
   if (standing_ != NodeStanding::kRemoved && !reported_removed_ && !must_exit()) {
     removed_at_.reset();
   } else if (!removed_at_) {

@@ -21,6 +21,7 @@ CAPSTAN_NODE_MUTANT(duplicate_admitted);         // a second process replaces th
 CAPSTAN_NODE_MUTANT(second_cluster);            // a member that founded again keeps its own cluster
 CAPSTAN_NODE_MUTANT(member_changes_mode);       // a refusal makes a member give up its directory
 CAPSTAN_NODE_MUTANT(removed_stays);             // a removed member does not exit
+CAPSTAN_NODE_MUTANT(removal_looks_rejected);    // it is `rejected` until it misses its leader
 CAPSTAN_NODE_MUTANT(loss_unnoticed);            // no alarm for writes that went with a disk
 CAPSTAN_NODE_MUTANT(link_proves_disk);          // nor if the link precedes the first heartbeat
 CAPSTAN_NODE_MUTANT(damaged_record_founds);     // a node with a damaged record is a founder

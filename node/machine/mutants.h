@@ -99,6 +99,7 @@ CAPSTAN_NODE_MUTANT(backup_omits_conflicts);  // a backup does not wait for the 
 CAPSTAN_NODE_MUTANT(accesses_not_shared);     // a key that is read on another node counts as cold
 CAPSTAN_NODE_MUTANT(inner_keyspace_evicted);  // the search for cold keys covers the whole prefix
 CAPSTAN_NODE_MUTANT(writes_outrun_eviction);  // no write waits, however large the keyspace is
+CAPSTAN_NODE_MUTANT(every_replica_evicts);    // each removes the whole excess after a partition
 
 #undef CAPSTAN_NODE_MUTANT
 

@@ -39,6 +39,8 @@ CaseResult run_case(std::string pattern, const std::function<void()>& enable_mut
     setrlimit(RLIMIT_CORE, &no_core);
     const int nowhere = open("/dev/null", O_WRONLY);
     for (const int output : {STDOUT_FILENO, STDERR_FILENO}) dup2(nowhere, output);
+    // The inner run restores these handlers at a crash, and those of the outer run would recurse.
+    for (const int crash : {SIGABRT, SIGSEGV, SIGFPE, SIGILL}) std::signal(crash, SIG_DFL);
     enable_mutant();
     doctest::Context context;
     context.addFilter("test-case", pattern.c_str());
@@ -174,6 +176,7 @@ TEST_CASE("directed mutants: the rules of a node") {
   caught(rule::empty_is_filled, "lifecycle: two new disks do not fill each other");
   caught(rule::duplicate_admitted, "lifecycle: a second process is refused*");
   caught(rule::removed_stays, "lifecycle: a removed CP member is told so*");
+  caught(rule::removal_looks_rejected, "lifecycle: a removal is no rejection*");
   caught(rule::damaged_record_trusted, "lifecycle: a corrupted record does not end*");
   caught(rule::handover_unfinished, "removal: a member stays until*");
   caught(rule::backup_omits_keyspace, "backup: it has the keys of a keyspace*");
@@ -184,6 +187,7 @@ TEST_CASE("directed mutants: the rules of a node") {
   caught(rule::misrouted_hidden, "default keyspace: the write of an empty node*");
   caught(rule::misrouted_while_moving, "keyspaces: keys stay in their store*");
   caught(rule::busy_tick_skips_eviction, "keyspaces: a suspended job defers*");
+  caught(rule::every_replica_evicts, "quotas: the excess after a partition*");
   caught(rule::late_writes_deleted, "conflict log: it outlives disks*");
 }
 

@@ -17,7 +17,8 @@ namespace capstan::sim {
 struct CacheWorld : QuietCluster {
   static constexpr std::uint64_t kQuota = 100'000;
 
-  CacheWorld(Mode mode, const KeyspaceOptions& options) : QuietCluster(mode) {
+  CacheWorld(Mode mode, const KeyspaceOptions& options, const Options& simulated = {})
+      : QuietCluster(mode, 3, simulated) {
     configure(options);
     cluster.wait(2 * kSecond);
   }

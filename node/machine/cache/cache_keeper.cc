@@ -2,6 +2,7 @@
 // key.
 #include "node/machine/cache/cache_keeper.h"
 
+#include <algorithm>
 #include <utility>
 
 #include "core/api/key_range.h"
@@ -22,6 +23,10 @@ constexpr std::size_t kUnsentBytesMax = 32 << 10;
 std::uint64_t share_of_quota(const KeyspaceRule& rule, std::uint64_t percent) {
   const std::uint64_t quota = rule.options.quota_bytes();
   return quota / 100 * percent + quota % 100 * percent / 100;
+}
+
+std::uint64_t lowest_goal(const KeyspaceRule& rule) {
+  return share_of_quota(rule, kEvictPercent - kEvictedPercent);
 }
 
 std::vector<KeyRange> evictable_ranges(const KeyspaceRules& rules, const KeyspaceRule& rule) {
@@ -96,9 +101,7 @@ void CacheKeeper::send_accesses(const std::string& prefix, Cache& cache) {
 }
 
 CacheKeeper::Room CacheKeeper::room(const KeyspaceRule& rule, std::size_t bytes) const {
-  if (rule.options.evicts() && bytes > share_of_quota(rule, kEvictPercent - kEvictedPercent)) {
-    return Room::kNone;
-  }
+  if (rule.options.evicts() && bytes > lowest_goal(rule)) return Room::kNone;
   const std::uint64_t quota = rule.options.quota_bytes();
   const std::uint64_t used = quota > 0 ? node_.store_of(rule).value_or(Store()).used_bytes : 0;
   if (quota == 0 || used < quota) return Room::kEnough;
@@ -121,9 +124,13 @@ std::pair<const KeyspaceRule*, CacheKeeper::Room> CacheKeeper::least_room(
 }
 
 // A keyspace can be far above a quota that was lowered. A write then waits only for its own room.
-Wait CacheKeeper::wait_for_room(const KeyspaceRule& rule, std::size_t bytes) const {
+Wait CacheKeeper::wait_for_room(const KeyspaceRule& rule, std::size_t bytes) {
   constexpr Micros kWaitMax = 10 * kSecond;
   const std::uint64_t used = node_.store_of(rule).value_or(Store()).used_bytes;
+  if (Cache* cache = cache_of(rule.prefix)) {
+    const std::uint64_t from = std::min(used, cache->goal.value_or(used));
+    cache->goal = std::max(lowest_goal(rule), from - std::min<std::uint64_t>(from, 2 * bytes + 1));
+  }
   const auto is_over = [this, prefix = rule.prefix, used, bytes](const Request& /*request*/) {
     const KeyspaceRule* now = groups_.rules().find(prefix);
     return now == nullptr || room(*now) != Room::kAfterEviction ||
@@ -153,13 +160,14 @@ void CacheKeeper::end_turn() {
 
 void CacheKeeper::advance(const KeyspaceRule& rule, const std::shared_ptr<Cache>& cache) {
   const std::optional<Store> store = rule.fenced ? std::nullopt : node_.store_of(rule);
-  if (!store || store->used_bytes < share_of_quota(rule, kSamplePercent)) return;
-  const std::uint64_t percent = store->leads ? kEvictPercent : 100;
-  const std::uint64_t goal = share_of_quota(rule, percent - kEvictedPercent);
+  if (!store) return;
   const std::uint64_t used = store->used_bytes;
-  cache->is_evicting = used > (cache->is_evicting ? goal : share_of_quota(rule, percent));
+  if (cache->goal && used <= *cache->goal) cache->goal.reset();
+  if (used < share_of_quota(rule, kSamplePercent)) return;
+  const bool leads = store->leads || mutants::every_replica_evicts;
+  if (leads && used > share_of_quota(rule, kEvictPercent)) cache->goal = lowest_goal(rule);
   Evictor& evictor = cache->evictor;
-  const bool removes = cache->is_evicting && store->may_evict && !evictor.is_exhausted();
+  const bool removes = cache->goal && store->may_evict && !evictor.is_exhausted();
   // A node that removes nothing must still learn whether there are candidates.
   const Micros now = groups_.now().monotonic;
   if (!removes && used >= rule.options.quota_bytes() && now >= cache->pass_due_at) {
@@ -168,11 +176,11 @@ void CacheKeeper::advance(const KeyspaceRule& rule, const std::shared_ptr<Cache>
     cache->pass_due_at = now + kPassInterval;
   }
   if (removes) {
-    if (auto removal = evictor.next_removal(used - goal)) {
+    if (auto removal = evictor.next_removal(used - cache->goal.value_or(used))) {
       run(rule, cache, *std::move(removal), &Evictor::on_removal);
     }
   }
-  if (!store->leads && used < rule.options.quota_bytes()) return;
+  if (!leads && !removes && used < rule.options.quota_bytes()) return;
   if (auto listing = evictor.next_listing(removes)) {
     run(rule, cache, *std::move(listing), &Evictor::on_listing);
   }

@@ -1,13 +1,15 @@
 // Keeps the keyspaces that have a quota within it, on one node.
 //
 //     size / quota     85%          95%               100%                   110%
-//                   sample the   the leading node   other AP nodes evict;   writes wait for
-//                   scores       evicts to 92%      without a candidate,    the eviction
-//                                                   growth is refused
+//                   sample the   the leading node   without a candidate,    writes wait for
+//                   scores       evicts to 92%      growth is refused       the eviction
 //
 // The leading node is the Raft leader, or the first reachable member of an AP group. An eviction is
 // an ordinary write, so it replicates as one. Each node tells its peers which keys its clients have
 // used, because a read reaches only one node. That message is a hint and may be lost.
+//
+// Another AP node evicts only twice the bytes of its own waiting writes. Nodes choose different
+// keys, so they would empty the keyspace if each removed the whole excess after a partition.
 //
 // Invariant: a node chooses only keys that belong to the keyspace under its current rules.
 #pragma once
@@ -57,7 +59,7 @@ class CacheKeeper {
   std::pair<const KeyspaceRule*, Room> least_room(const KeyspaceRule& rule,
                                                   const RequestBody& write) const;
   // For a write of `bytes` that has met kAfterEviction.
-  Wait wait_for_room(const KeyspaceRule& rule, std::size_t bytes) const;
+  Wait wait_for_room(const KeyspaceRule& rule, std::size_t bytes);
 
   void tick();
   // Call it before the engines end their turn.
@@ -69,7 +71,7 @@ class CacheKeeper {
     Evictor evictor;
     std::string unsent = {};  // hashes
     bool has_written = false;
-    bool is_evicting = false;
+    std::optional<std::uint64_t> goal = {};  // the size at which the current eviction ends
     Micros rests_until = 0, pass_due_at = 0;
   };
 

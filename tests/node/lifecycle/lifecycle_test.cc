@@ -225,6 +225,19 @@ TEST_CASE_FIXTURE(LifecycleCluster, "lifecycle: a removed CP member is told so a
   CHECK(n3.lifecycle.must_exit());
 }
 
+TEST_CASE_FIXTURE(LifecycleCluster,
+                  "lifecycle: a removal is no rejection while the leader is recent") {
+  mode = Mode::kCp;
+  LifecycleNode &n1 = add_filled(1), &n3 = add_filled(3);
+  n1.lifecycle.set_members({{{{1}}, {{2}}}, {{3}}});
+  n3.facts.available = true;
+  const PeerRefusal refusal = n1.lifecycle.admit(n3.greeting(), nullptr, now).refusal;
+  for (const MemberId peer : {MemberId{1}, MemberId{2}})
+    n3.lifecycle.refused(peer, true, refusal, now);
+  run(kTick);
+  CHECK(n3.lifecycle.state() == LifecycleState::kRemoved);
+}
+
 TEST_CASE_FIXTURE(LifecycleCluster, "lifecycle: a returning node waits for a peer's first report") {
   LifecycleNode &n1 = add_filled(1, 2), &n2 = add_filled(2, 2);
   const Actor writer{{77}, 1};

@@ -41,9 +41,14 @@ def present(node, keys):
 
 def assert_within_quota(cluster, placement):
     cluster.wait_converged()
+
+    def is_within(node):
+        share = used_bytes(node, placement) / QUOTA
+        assert 0.7 < share <= 1, f"{share:.0%} of the quota"
+        return True
+
     for node in cluster.running():
-        wait_until(lambda node=node: QUOTA * 0.7 < used_bytes(node, placement) <= QUOTA,
-                   f"the size on {node}")
+        wait_until(lambda node=node: is_within(node), f"the size on {node}")
 
 
 SAMPLE = {(DEFAULT_CP, "strings", "down"), (DEFAULT_AP, "strings", "down"),
