@@ -116,7 +116,7 @@ def peak_table(results: Json, quantiles: Sequence[str]) -> str:
         rows.append([name, spread(sample(peak), 1e-3) + mark(peak),
                      "" if name[:2] in ("CP", "AP") else
                      f"{own[:2]}: {rate_ratio(peaks[own], peak)}",
-                     *(spread(sample(light, f"{x}_ms")) + mark(light) for x in quantiles)])
+                     *(mark(light) or spread(sample(light, f"{x}_ms")) for x in quantiles)])
     text = table(["System", "Peak, thousand writes/s", "Capstan / peer",
                   *(f"{x} ms at 10% of peak" for x in quantiles)], rows)
     if overlap(sample(peaks["CP"]), sample(peaks["AP"])):
