@@ -154,10 +154,10 @@ def keyspaces_scripts_and_switches(mode):
             old.create_keyspaces()
             ready = experiment.disk.position()
             with experiment.history.writing(node, with_scripts=True):
-                for target in ("cp", "ap") * 2:
+                for target in (["--mode=cp", "--siblings=keep"], ["--mode=ap"]) * 2:
                     experiment.wait_for_batches(40)
                     start = experiment.disk.position()
-                    node.cli("switch-mode", AP_IN_AP.prefix, f"--mode={target}")
+                    node.cli("switch-mode", AP_IN_AP.prefix, *target)
                     switches.append(range(start, experiment.disk.position()))
                 experiment.wait_for_batches(40)
 
