@@ -15,6 +15,7 @@
 #include <vector>
 
 #include "core/util/check.h"
+#include "core/util/password.h"
 #include "net/io/uv_loop.h"
 
 namespace capstan::node {
@@ -46,6 +47,14 @@ bool matches_bcrypt_hash(const std::string& password, std::string hash) {
 bool matches_hash(const std::string& password, const std::string& hash) {
   if (is_supported_bcrypt_hash(hash)) return matches_bcrypt_hash(password, hash);
   return crypto_pwhash_str_verify(hash.c_str(), password.data(), password.size()) == 0;
+}
+
+// A password that was set from a file lacks the file's marks, but a client that reads the same
+// file can send them.
+bool is_valid_login(const std::string& password, const std::string& hash) {
+  const Password stripped = Password::from_line(password);
+  return matches_hash(password, hash) ||
+         (stripped.text() != password && matches_hash(stripped.text(), hash));
 }
 
 }  // namespace
@@ -143,7 +152,7 @@ bool Passwords::verify(std::string password, std::string hash,
   }
   auto check = [state = state_.get(), note, password = std::move(password),
                 hash = std::move(hash)]() mutable {
-    const bool good = matches_hash(password, hash);
+    const bool good = is_valid_login(password, hash);
     return [state, good, note = std::move(note)]() mutable {
       const auto callers = state->checking.extract(note);
       if (good) {

@@ -49,7 +49,12 @@ def a_password_file_from_windows_sets_the_password_and_logs_in(cluster):
     node, line = cluster.nodes[0], "\ufeffsecret\r\n"
     node.cli("user", "add", "carol", input=line)
     node.api("user_add", user="old", password=line[:-1])  # as 0.4.0 stored it
-    assert node.api("authenticate", user="carol", password="secret")["token"]
+    # Any client can log in with "$(cat FILE)", which keeps the marks of the file.
+    for password in ("secret", "secret\r", "\ufeffsecret", line[:-1]):
+        assert node.api("authenticate", user="carol", password=password)["token"]
+        assert_equal(node.redis("AUTH", "carol", password), "OK")
+    for password in ("\r", "secre\r", "secret\r\r", "\rsecret", "secret\ufeff"):
+        assert "WRONGPASS" in str(node.redis("AUTH", "carol", password, check=False)), password
     endpoints = "--endpoints=" + ",".join(each.address for each in cluster.nodes)
     bench = ["bench", "--duration=200ms", "--warmup=0s", "--keys=10", "--rate=100"]
     for user in ("carol", "old"):
@@ -58,6 +63,7 @@ def a_password_file_from_windows_sets_the_password_and_logs_in(cluster):
         for command in (["put", "k", "v"], bench, [*bench, "--protocol=resp"],
                         ["compare", "--levels=cp", "--scenario=none", "--duration=1s"]):
             cluster.run(*command, endpoints, f"--user={user}", input=line)
+            cluster.run(*command, endpoints, f"--user={user}:{line[:-1]}")
             wrong = cluster.run(*command, endpoints, f"--user={user}", input="x\r\n", check=False)
             assert wrong.returncode != 0 and "password" in wrong.stderr, (command, wrong)
 
