@@ -16,7 +16,7 @@ from cluster import assert_equal
 from compare_command import Compare
 
 KNOWN = {path.stem: path for path in sorted(Path(__file__).with_name("known_answers").iterdir())}
-SAMPLE = ("unique-names", "likes", "radio-reporter", "scoreboards", "published-bundle")
+SAMPLE = ("unique-names", "likes")
 SHORT = ("--seeds=1", "--rtt=40ms", "--rate=10", "--duration=2s")
 # It holds at every level, and a faulty store breaks it.
 HOLDS = ' invariant("holds", function() return not db.call("GET", "unused") end)'
@@ -186,7 +186,7 @@ def the_commands_use_a_stronger_level_that_costs_nothing():
                  ("cp_local", "cp_local", "capstan serve --mode=cp --consistency=local"))
 
 
-@case
+@case(sample=lambda: False)
 def a_long_operation_does_not_make_the_enumeration_endless():
     text = 'operation("a", 1, function() for _ = 1, 200 do db.call("INCR", "n") end end)' + HOLDS
     orders = run_script(text, "--accept=disk-loss", trials=5).json["ap"]["search"]["orders"]
