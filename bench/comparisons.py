@@ -18,6 +18,15 @@ OWN_BY_PROTOCOL = {"grpc": "CP", "resp": "AP (RESP)"}  # the counterpart of a pe
 APP_PEERS = {"sessions": "redis", "queue": "redis", "leaderboard": "redis", "kubernetes": "etcd"}
 
 
+def real_time_prefix() -> list[str]:
+    """Keeps the generator from waiting for a CPU. The servers that it starts get normal priority.
+
+    The prefix is empty without the privilege to use it.
+    """
+    prefix = ["chrt", "--fifo", "--reset-on-fork", "1"]
+    return prefix if subprocess.call([*prefix, "true"], stderr=subprocess.DEVNULL) == 0 else []
+
+
 @dataclass(frozen=True)
 class Comparisons:
     program: str
@@ -33,11 +42,11 @@ class Comparisons:
             return ["--warmup=50ms", "--duration=150ms", "--keys=1000"]
         return ["--warmup=500ms", "--duration=1200ms"]
 
-    def compare(self, *flags: str, rounds: int | None = None) -> Json:
+    def compare(self, *flags: str, rounds: int | None = None, prefix: Sequence[str] = ()) -> Json:
         """Returns the report. With `rounds`, it may include requests that have failed."""
         with tempfile.TemporaryDirectory() as out:
-            done = subprocess.run([self.program, "bench", "--compare", f"--out={out}", *flags,
-                                   f"--repeat={rounds or self.rounds}"],
+            done = subprocess.run([*prefix, self.program, "bench", "--compare", f"--out={out}",
+                                   *flags, f"--repeat={rounds or self.rounds}"],
                                   stdout=subprocess.PIPE, text=True)
             if done.returncode not in ((0, 1) if rounds else (0,)):
                 sys.exit(f"{done.stdout}{' '.join(done.args)} exited with code {done.returncode}")
@@ -45,7 +54,7 @@ class Comparisons:
         return {**json.loads(files[".json"]), "chart": files.get(".svg")}
 
     def throughput(self) -> Json:
-        return self.compare("--against=etcd,redis,valkey", *self.window)
+        return self.compare("--against=etcd,redis,valkey", *self.window, prefix=real_time_prefix())
 
     def distance(self) -> Json:
         return self.compare("--rtt=80ms", "--quick")

@@ -53,7 +53,8 @@ class Section:
 
 def sections(program: str, smoke: bool, seconds: int = STEADY_SECONDS) -> dict[str, Section]:
     def steady(systems: list[str], rate: str) -> Callable[[], Json]:
-        return lambda: steady_latency.measure(program, systems, 2 if smoke else seconds, rate)
+        return lambda: steady_latency.measure(program, systems, 2 if smoke else seconds, rate,
+                                              control=rate == "own")
 
     def cold() -> Json:
         if smoke:

@@ -9,6 +9,9 @@ A probe on each core sleeps and records how late it wakes. With real-time priori
 root, it sees only stalls of the host and the kernel. Otherwise it also waits for other processes.
 Another probe syncs one block of its own file. It sees stalls of the disk, whichever process causes
 them. The times of the slowest puts and of the stalls go to stderr.
+
+With --control, each run is followed by one without nodes. A single process then writes and syncs
+as many bytes per second as the nodes did, while the disk probe runs.
 """
 
 import argparse
@@ -20,6 +23,7 @@ import tempfile
 import time
 from collections.abc import Callable, Sequence
 from concurrent.futures import ProcessPoolExecutor
+from pathlib import Path
 
 from clusters import Node, cluster, generate, metrics, prefer_downloaded_peers, require
 from servers import HOST
@@ -59,6 +63,30 @@ def probe_disk(begin: float, seconds: int) -> dict[int, float]:
             os.fdatasync(file.fileno())
 
         return probe(sync_block, DISK_PROBE_SECONDS, begin, seconds)
+
+
+def written_bytes(nodes: Sequence[Node]) -> int:
+    """Returns the bytes that the nodes have sent to the disk; see proc_pid_io(5)."""
+    counters = (Path(f"/proc/{node.process.pid}/io").read_text().split() for node in nodes)
+    return sum(int(words[words.index("write_bytes:") + 1]) for words in counters)
+
+
+def control_stalls(bytes_per_second: float, seconds: int) -> list[float]:
+    """Returns the disk probe's delays beside a writer that neither deletes nor shrinks a file."""
+    step, steps_per_file = os.urandom(2**20), 1024
+    with tempfile.TemporaryFile() as file, ProcessPoolExecutor(1) as pool:
+        begin, steps = time.monotonic(), 0
+        disk = pool.submit(probe_disk, begin, seconds)
+        while not disk.done():
+            if steps * len(step) > bytes_per_second * (time.monotonic() - begin):
+                time.sleep(PROBE_SECONDS)
+                continue
+            os.pwrite(file.fileno(), step, steps % steps_per_file * len(step))
+            os.fdatasync(file.fileno())
+            steps += 1
+    print(f"  the control wrote {steps / seconds:.0f} MiB/s", file=sys.stderr)
+    print_worst("disk stalls without nodes", disk.result())
+    return [disk.result().get(at, 0) for at in range(seconds)]
 
 
 def back_up(system: str, program: str, node: Node) -> Json:
@@ -141,28 +169,33 @@ def run(system: str, program: str, seconds: int, keys: int, rate: int) -> Json:
         probes = [pool.submit(probe_core, core, begin, seconds) for core in cores]
         disk = pool.submit(probe_disk, begin, seconds)
         time.sleep(WARMUP_SECONDS)
-        before = slow_iterations(system, nodes)
+        before, written_before = slow_iterations(system, nodes), written_bytes(nodes)
         time.sleep(seconds / 2)
         backup = back_up(system, program, nodes[0])
         *parts, result = load.result()
         delays = {at: max(each.result().get(at, 0) for each in probes) for at in range(seconds)}
         slow = {name: x - before[name] for name, x in slow_iterations(system, nodes).items()}
+        written = (written_bytes(nodes) - written_before) / seconds
         work = background_work(system, nodes)
     print_worst("slowest puts", {int(x["from"]): x["latency"]["max_us"] / 1000 for x in parts})
     print_worst("host stalls", delays)
     print_worst("disk stalls", disk.result())
     return {**result, **backup, **work, **slow, "system": system, "parts": parts,
-            "probe_ms": list(delays.values()),
+            "probe_ms": list(delays.values()), "written_bytes_per_second": written,
             "disk_ms": [disk.result().get(at, 0) for at in range(seconds)]}
 
 
-def measure(program: str, systems: Sequence[str], seconds: int, rate: str,
-            keys: int = KEYS) -> Json:
+def measure(program: str, systems: Sequence[str], seconds: int, rate: str, keys: int = KEYS,
+            control: bool = False) -> Json:
     if rate == "etcd":
         rate = str(half_peak("etcd", program, seconds, keys))
-    return {"runs": [run(system, program, seconds, keys,
-                         half_peak(system, program, seconds, keys) if rate == "own" else int(rate))
-                     for system in systems]}
+    runs = []
+    for system in systems:
+        offered = half_peak(system, program, seconds, keys) if rate == "own" else int(rate)
+        runs.append(run(system, program, seconds, keys, offered))
+        if control:
+            runs[-1]["control_ms"] = control_stalls(runs[-1]["written_bytes_per_second"], seconds)
+    return {"runs": runs}
 
 
 def render(results: Json) -> str:
@@ -189,6 +222,9 @@ def render(results: Json) -> str:
         "Backup MiB / s": lambda x: f"{x['backup_bytes'] / 2**20:,.0f} / {x['backup_seconds']:.1f}",
     }
     runs = results["runs"]
+    if "control_ms" in runs[0]:
+        rows |= {"Written, MiB/s": lambda x: f"{x['written_bytes_per_second'] / 2**20:,.0f}",
+                 "Disk stalls without nodes / longest, ms": lambda x: stalls(x["control_ms"])}
     return table([f"One run of {runs[0]['seconds']:.0f} s", *(SYSTEMS[x["system"]] for x in runs)],
                  ([label, *map(cell, runs)] for label, cell in rows.items()))
 
@@ -202,6 +238,8 @@ def main() -> None:
     parser.add_argument("--rate", default="etcd", metavar="N|etcd|own",
                         help="puts/s, half of etcd's peak (default), or half of each system's own")
     parser.add_argument("--keys", type=int, default=KEYS)
+    parser.add_argument("--control", action="store_true",
+                        help="repeat each run's disk writes without nodes")
     options = parser.parse_args()
     systems, rate = options.systems.split(","), options.rate
     if not set(systems) <= set(SYSTEMS):
@@ -214,7 +252,8 @@ def main() -> None:
     require(options.program, "mdb_dump")
     if "etcd" in (*systems, rate):
         require("etcd", "etcdctl")
-    print(render(measure(options.program, systems, options.seconds, rate, options.keys)))
+    print(render(measure(options.program, systems, options.seconds, rate, options.keys,
+                         options.control)))
 
 
 if __name__ == "__main__":
