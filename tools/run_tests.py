@@ -9,7 +9,7 @@ tiers:
   bugs         mutants, which directed scenarios must detect
   fresh        an hour of simulations from a new seed in each mode, or CAPSTAN_FRESH_MINUTES
   address-unit unit tests and a short simulation under ASan and UBSan
-  address      address-unit, and integration tests against instrumented nodes
+  address      address-unit, the slowest unit suites, and tests of instrumented nodes
   thread       multithreaded code under ThreadSanitizer
   fuzz         fuzzers for the decoders
   deploy       validation of deploy/ with docker-compose and kube-apiserver
