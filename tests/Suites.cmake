@@ -121,11 +121,11 @@ list(APPEND sampled laws/refusal laws/sequential)
 set(heavy lab/commands/compare_process)
 # Files that depend on the free disk space, which other nodes would change.
 set(exclusive app/process)
-# Files that take a minute or more under ASan. They run in address-integration, not in address-unit.
+# Files that take a minute or more under ASan. They and the files of sim/ run in
+# address-integration, not in address-unit.
 set(slow_under_asan ap/engine/cleanup ap/engine/expiry_schedule ap/engine/key_layout
   ap/engine/late_write_table ap/engine/renewal ap/legacy/conversion cp/state/element_layout
-  cp/state/pages/paged_keys crdt/key/histories crdt/siblings sim/cache_scenarios
-  sim/conflict_scenarios sim/keyspace_scenarios sim/sim sim/slow_link sim/timed)
+  cp/state/pages/paged_keys crdt/key/histories crdt/siblings)
 
 function(capstan_doctest_suite source)
   string(REGEX REPLACE "_test\\.cc$" "" name ${source})
@@ -166,7 +166,7 @@ function(capstan_doctest_suite source)
       # Only the nodes need instrumenting, so the optimised test program drives them.
       set(command CAPSTAN_PROGRAM=${program} ${release_build}/tests/${directory}_tests)
     endif()
-    if(name IN_LIST slow_under_asan)
+    if(name IN_LIST slow_under_asan OR directory STREQUAL sim)
       set(labels integration)
     endif()
     list(PREPEND command env ${environment})
