@@ -36,7 +36,7 @@ def example(name):
     return Compare(f"--workload={name}", "--levels=all", "--history", *search)
 
 
-@case(TEXTBOOK)
+@case(TEXTBOOK, sample=lambda name: name != "rate-limiter")
 def examples_give_the_textbook_results(name):
     run, (violating, answer) = example(name), TEXTBOOK[name]
     report = run.json

@@ -77,7 +77,7 @@ def the_enumeration_finds_a_race_at_every_seed(row, rtt):
     assert " violates " in Compare(*shlex.split(searches[1]["counterexample"]["replay"])[2:]).text
 
 
-@case
+@case(sample=lambda: False)
 def the_answer_states_the_completed_bound():
     reports = [run_known("unique-names", "cp-local", f"--trials={trials}", f"--seed={trials}").json
                for trials in (1, 15, 60, 61)]
@@ -126,7 +126,7 @@ GAPS = {
 }
 
 
-@case(GAPS, ["lf", "crlf"], sample=lambda _name, newline: newline == "lf")
+@case(GAPS, ["lf", "crlf"], sample=lambda name, newline: name == "lines" and newline == "lf")
 def a_gap_in_the_evidence_withholds_the_deploy_command(name, newline):
     text, expected, deployed = GAPS[name]
     text = text.replace("\n", "\r\n") if newline == "crlf" else text
@@ -237,7 +237,7 @@ def a_stopped_operation_continues_where_a_step_needs_it():
 
 @case(["unique-names/ap-local/2", "on-call/ap-quorum/2", "foreign-key-deletes/ap-quorum/3",
        "writes-follow-reads/ap-local/4", "capacity/ap-local/41", "lease/cp/2",
-       "torn-transfer/ap-local/2"])
+       "torn-transfer/ap-local/2"], sample=lambda row: not row.startswith("lease"))
 def a_counterexample_is_short_and_replays(row):
     name, level, fewest = row.split("/")
     run = run_known(name, level)
@@ -336,7 +336,7 @@ def a_large_count_is_reached_or_reported(name):
         assert all(part in " ".join(text.split()) for part in ("MAY BE UNSAFE", "200000 repet"))
 
 
-@case
+@case(sample=lambda: False)
 def other_unreached_limits_are_reported():
     def unreached(body):
         text = f'local KEYS = 1e6 operation("a", 1, function(op) {body} end)' + HOLDS
@@ -393,7 +393,7 @@ def pinned_users_do_not_move():
     assert_equal((answer_of(report), report["ap"]["search"]["user_moves"]), ("ap-local", 0))
 
 
-@case
+@case(sample=lambda: False)
 def every_run_is_one_that_the_workload_allows():
     report = run_script("""
         workload { client = { users = 4 } }

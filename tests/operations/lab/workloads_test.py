@@ -85,8 +85,7 @@ data = [
 
 
 @case(["partition", "deaf", "mute", "bridge", "mtu-hole", "slow-disk", "flap", "pause", "kill"],
-      ["virtual", "loopback"],
-      sample=lambda kind, net: net == "virtual" and kind in ("partition", "kill"))
+      ["virtual", "loopback"], sample=lambda kind, net: (kind, net) == ("partition", "virtual"))
 def guarantees_hold_under_overlapping_faults(kind, net):
     timeline = fault(kind, "n1", 1, 2) + fault("kill", "n2", 0.5, 1) + fault("pause", "n3", 2.5, 1)
     levels = ["--levels=all", "--seeds=1"] if net == "virtual" else []
