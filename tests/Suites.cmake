@@ -243,7 +243,7 @@ foreach(failure hole crawl disk)
     COMMAND sh ${root}/lab/grey.sh ${program} ${failure})
 endforeach()
 # The browser follows a partition that ends by itself, so it runs without other nodes.
-capstan_script(web/dashboard 105 REALTIME ${realtime_slots}
+capstan_script(web/dashboard 60 REALTIME ${realtime_slots}
   COMMAND node ${root}/tests/web/dashboard.mjs ${program} ${logs})
 capstan_script(app/json_schema 5
   COMMAND ${python} ${root}/tests/app/answers.py ${program} ${root}/docs/answers.schema.json)
